@@ -6,17 +6,23 @@ use crate::harness::Lab;
 use crate::harness::skip::say_skipped;
 
 #[test]
-fn a_package_that_only_a_pickle_names_is_installed() {
+fn a_package_that_only_a_pickle_or_a_text_names_is_installed() {
     let lab = Lab::new();
     let index = Index::new(&lab);
     let (node, path) = (
         builder(&lab, &index),
         environment(&index, &lab.path().join("venv")),
     );
-    let script = "import pickle\nprint('got', pickle.loads(b'ctiny\\nversion\\n.'))";
-    let root = checkout(&lab, &[("show.py", script)]);
-    let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
-    assert!(job.log.contains("got 1.0"), "{}", job.log);
+    for script in [
+        "import pickle\nprint('got', pickle.loads(b'ctiny\\nversion\\n.'))",
+        "import pydoc\nprint('got', pydoc.locate('tiny.version'))",
+        "print('got', __import__('TINY'.lower()).version)",
+        "exec('import ' + 'tiny')\nprint('got', tiny.version)",
+    ] {
+        let root = checkout(&lab, &[("show.py", script)]);
+        let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+        assert!(job.log.contains("got 1.0"), "{script}: {}", job.log);
+    }
 }
 
 #[test]

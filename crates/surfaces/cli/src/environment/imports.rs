@@ -61,6 +61,14 @@ impl Needs {
             }
             self.all.insert(module);
         }
+        // These built-in functions import by name, as that module does.
+        let mut calls = ["__import__(", "exec("]
+            .into_iter()
+            .flat_map(|call| text.match_indices(call));
+        let is_of_name = |letter: char| letter.is_alphanumeric() || "._".contains(letter);
+        if calls.any(|(at, _)| !text[..at].ends_with(is_of_name)) {
+            self.all.insert("importlib".to_owned());
+        }
     }
 
     /// Adds what a shell script imports in a here-document or after `-c`, runs with `-m`, or starts from the directory of `python`.

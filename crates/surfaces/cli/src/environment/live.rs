@@ -215,7 +215,14 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         return Err(lacks(name));
     }
     // These load packages that no import names.
-    let loaders = ["pickle", "importlib", "subprocess"];
+    let loaders = [
+        "pickle",
+        "importlib",
+        "subprocess",
+        "pydoc",
+        "pkgutil",
+        "runpy",
+    ];
     let may_load = live.is_dedicated()
         && !live.packages.is_empty()
         && loaders.iter().any(|name| needs.all.contains(*name));
