@@ -255,3 +255,12 @@ fn a_file_that_keeps_its_size_and_time_is_stored_with_its_new_content() {
     );
     assert!(!files(&node, &id).contains(&"a".to_owned()));
 }
+
+#[test]
+fn results_in_a_virtual_environment_are_named_unless_they_belong_to_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p run1/plots run1/lib/x; cd run1; echo 1 | tee pyvenv.cfg plots/roc.png lib/x/scores.csv";
+    let page = node.muster(&["show", &ran(&node, &[], script)]).success();
+    assert!(page.contains(" run1/plots/roc.png (in a cache"), "{page}");
+}

@@ -85,6 +85,10 @@ const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric tr
 const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
 const TOOLS: &str = "matplotlib triton torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
     poetry virtualenv Ultralytics keras.json mlflow/telemetry /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
+/// The entries at the top of a virtual environment that its packages fill.
+const OF_ENVIRONMENT: [&str; 8] = [
+    "bin", "etc", "include", "lib", "lib64", "man", "share", "src",
+];
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -134,7 +138,7 @@ fn may_be_own(path: &str) -> bool {
     !is_of_tool(path) && !is_download(path)
 }
 
-fn is_named_like_result(path: &str) -> bool {
+pub(super) fn is_named_like_result(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
     let is_code = [".py", ".pyc", ".sh", ".so", ".lock", ".pid"]
         .iter()
@@ -414,9 +418,12 @@ impl Selection {
         let mut has_model_format = content_test((cache, ""), is_serialized);
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_of_tool = super::walk::is_of_tool(cache);
+        let is_virtual_environment = cache.join("pyvenv.cfg").exists();
         let is_trained = |path: &&str| {
+            let top = path.split('/').nth(1).unwrap_or_default();
+            let is_own = is_virtual_environment && !OF_ENVIRONMENT.contains(&top);
             // The directories of tools are full of files that are named like results.
-            if is_of_tool {
+            if is_of_tool && !is_own {
                 return may_be_own_model(path) || directory_of(path).is_empty() && is_table(path);
             }
             is_trained_model(path)

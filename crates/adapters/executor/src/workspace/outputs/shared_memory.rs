@@ -1,10 +1,10 @@
-//! Models in a job's own `/dev/shm`. Only its first process sees them, so that process leaves a list for the supervisor.
+//! Models and other results in a job's own `/dev/shm`. Only its first process sees them, so that process leaves a list for the supervisor.
 
 use std::io::{self, Read as _};
 use std::path::Path;
 
 use super::Selection;
-use super::outside::{BELOW_START, files_in, is_surely_model};
+use super::outside::{BELOW_START, files_in, is_named_like_result, is_surely_model};
 use crate::os::beneath;
 
 pub(crate) const SHARED_MEMORY: &str = "/dev/shm";
@@ -14,7 +14,10 @@ const MAX_LIST_BYTES: u64 = 1 << 20;
 
 /// Call it inside the job's namespaces, once its command has ended.
 pub(crate) fn list_models(temporary: &Path) -> io::Result<()> {
-    let models = files_in(Path::new(SHARED_MEMORY), "", is_surely_model);
+    // Directories there often hold a copy of the samples.
+    let is_result =
+        |path: &str| is_surely_model(path) || !path.contains('/') && is_named_like_result(path);
+    let models = files_in(Path::new(SHARED_MEMORY), "", is_result);
     if models.is_empty() {
         return Ok(());
     }
