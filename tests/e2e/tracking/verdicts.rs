@@ -60,6 +60,12 @@ fn verify_compares_or_names_everything_that_a_job_logged() {
             "all 2 metrics and outputs are the same",
         ),
         (timings.clone(), timings, 0, "the same: latency_p99"),
+        (
+            with(json!(["shell", "echo epoch 1 loss 0.5 tau 0.123"])),
+            with(json!(["shell", "echo epoch 1 loss 0.5 tau 0.456"])),
+            0,
+            "the same: any numbers that are in no curve",
+        ),
     ] {
         let [first, second] =
             [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));

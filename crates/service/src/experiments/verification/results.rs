@@ -246,6 +246,10 @@ impl Handle {
                 message,
             ));
         }
+        if run.log_notice.is_some() {
+            let unread = "any numbers that are in no curve (see the warnings in the log)";
+            results.left_out.push(unread.to_owned());
+        }
         let mut count: usize = results.points.values().map(Vec::len).sum();
         let mut all: BTreeMap<String, Vec<Point>> = BTreeMap::new();
         run.scan(|name, point| {
