@@ -1,5 +1,6 @@
 //! Tracking: the search index, runs that muster did not start, erasure, and the real MLflow and ClearML clients.
 
+mod arguments;
 mod children;
 mod clearml;
 mod clearml_edits;

@@ -1,5 +1,6 @@
 //! Experiment tracking: runs, projects and models that clients create and edit.
 
+mod arguments;
 mod binding;
 pub(crate) mod client;
 mod credentials;

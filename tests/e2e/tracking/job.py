@@ -131,6 +131,8 @@ for kind, *given in attempts[number - 1]:
         post("/v2.23/events.add", event)
     elif kind == "param":
         mlflow("log-parameter", run_id=run, key=given[0], value=given[1])
+    elif kind == "print_params":
+        print(post(f"/api/2.0/mlflow/runs/get?run_id={run}", None, "GET")["run"]["data"].get("params") or "no parameters")
     elif kind == "batch":
         points = [{"key": "loss", "value": value, "step": 0, "timestamp": time_ms} for value, time_ms in given]
         mlflow("log-batch", run_id=run, metrics=points)

@@ -49,6 +49,22 @@ fn is_own_template(original: &ExperimentSpec, name: &str) -> bool {
         && original.argument(name).as_ref().is_some_and(is_fixed)
 }
 
+/// A warning if the original logged another value than it got for an argument that is a parameter of the clone.
+fn different_meaning(
+    original: &ExperimentSpec,
+    run: &Entity,
+    clone: &ExperimentSpec,
+) -> Option<String> {
+    original.arguments().into_iter().find_map(|(name, given)| {
+        let logged = run.parameters.get(&name)?;
+        let is_same = logged.eq_ignore_ascii_case(&given)
+            || logged.parse::<f64>().is_ok_and(|number| given.parse() == Ok(number));
+        (!is_same && clone.parameters.iter().any(|(known, _)| *known == name)).then(|| {
+            format!("the original got {name}={given} and logged {logged:.60}; the clone's {name} is its argument, so compare logged/{name} with the original's")
+        })
+    })
+}
+
 impl Handle {
     /// Submits an experiment that is another with changes; its source is not sent again.
     ///
@@ -293,6 +309,8 @@ impl Handle {
         let mut warnings = surprises(clone);
         warnings.extend(self.omitted_stages(&clone.after).await);
         warnings.extend(useless_parameters(is_known, clone));
+        let run = self.find_subject(id, vec![Part::Parameters]).await?.entity;
+        warnings.extend(run.and_then(|run| different_meaning(original, &run, clone)));
         warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
             let old = original.argument(name)?;
             let is_boolean = |text: &str| ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());

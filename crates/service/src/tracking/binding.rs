@@ -83,9 +83,9 @@ impl Tracker {
                     all.extend(set_tags_aside(own));
                 }
                 let name = Edit::attribute(BOUND_NAME, requested_name(edits).unwrap_or_default());
-                // The client logs its own parameters, in its own spelling, and may not change one.
-                let arguments = record.spec.arguments().into_iter().filter(|_| is_free);
-                all.extend(arguments.map(|(name, _)| Edit::unset(Section::Parameter, name)));
+                if is_free {
+                    all.extend(super::arguments::first_edits(&record.spec, edits));
+                }
                 // A client that names no project leaves the job in that of its submission.
                 let edits = edits.iter().filter(|edit| **edit != Edit::Project(None));
                 all.extend(

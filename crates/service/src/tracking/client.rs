@@ -85,7 +85,7 @@ impl Tracker {
         parts: Vec<Part>,
     ) -> Result<Entity, ServiceError> {
         let entity = match text.parse() {
-            Ok(id) => self.handle.entity(id, parts).await?,
+            Ok(id) => self.without_arguments(id, parts).await?,
             Err(_) => self.imported(kind, text, parts).await?,
         };
         entity
@@ -234,6 +234,7 @@ impl Tracker {
             }
         }
         self.note_edits(id, &edits).await?;
+        self.replace_arguments(id, &mut edits).await?;
         self.note_finish(id, &mut edits);
         self.note_tags(id, &mut edits);
         let starts = edits.contains(&Edit::Status(Status::Running));

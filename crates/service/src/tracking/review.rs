@@ -62,7 +62,9 @@ fn parameter_change(before: &Before, edits: &[Edit]) -> Option<Edit> {
     let attempt = before.execution.as_ref()?.current_attempt()?.token.attempt;
     let changes = |edit: &Edit| {
         matches!(edit, Edit::Set(Section::Parameter, name, Some(new))
-            if before.entity.parameters.get(name).is_some_and(|old| old != new))
+            if before.entity.parameters.get(name).is_some_and(|old| old != new)
+                // An argument is removed first.
+                && !edits.contains(&Edit::unset(Section::Parameter, name)))
     };
     (attempt > 1 && edits.iter().any(changes))
         .then(|| Edit::attribute(Entity::PARAMETERS_CHANGED_IN, attempt.to_string()))
