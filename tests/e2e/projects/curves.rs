@@ -722,3 +722,13 @@ printf '[HYDRA] Launching 1 jobs locally\n[HYDRA] \t#0 : lr=1\nepoch 1 loss 1.12
     let page = node.muster(&["metrics", "t.sh#0"]).success();
     assert_eq!(page.matches("loss").count(), 1, "{page}");
 }
+
+#[test]
+fn rows_without_names_get_a_warning_beside_a_final_result() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "for i in 1 2 3; do echo $i 0.9$i 0.6$i; done; echo 'Test accuracy: 0.9'";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let log = node.muster(&["logs", &job.id]).err;
+    assert!(log.contains("have no names"), "{log}");
+}

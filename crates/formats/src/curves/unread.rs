@@ -3,6 +3,7 @@
 //! It compares each line with the values that were taken from it, and shares no grammar with the readers. So it also notices a
 //! phrasing that they misread, since the real value is then left over.
 
+mod counts;
 mod pending;
 mod ratios;
 mod remarks;
@@ -88,6 +89,7 @@ pub(super) struct Unread {
     pub(super) has_results: bool,
     has_rounded: bool,
     has_unclear_row: bool,
+    counts: counts::Counts,
     ratios: ratios::Ratios,
     pub(super) remarks: remarks::Remarks,
     pub(super) pending: pending::Pending,
@@ -170,7 +172,9 @@ impl Unread {
             return;
         }
         if unused.is_empty() {
-            if let Some(count) = self.ratios.result_in(&plain, used) {
+            let ratio = self.ratios.result_in(&plain, used);
+            let whole = || self.counts.result_in(has_counter.then_some(&plain)?, used);
+            if let Some(count) = ratio.or_else(whole) {
                 self.report(shape, line, &[count], used);
             }
             return;
@@ -187,6 +191,8 @@ impl Unread {
             has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
         let is_late_evaluation = is_of_evaluation && self.has_results && used.is_empty();
         let is_late_result = self.has_results && has_result;
+        // A dict with settings gives no points.
+        let is_of_dict = !has_counter && !used.is_empty() && line.trim_end().ends_with('}');
         let first = self.shapes.entry(shape.clone()).or_default();
         let is_suspect = |number: &&Unused<'_>| {
             let earlier = first.entry(number.slot);
@@ -200,6 +206,7 @@ impl Unread {
                     && (digits > 2 || digits > 1 && is_late_evaluation)
                     && number.text.contains('.');
             has_changed
+                || is_of_dict
                 || is_beside_result
                 || is_late_field
                 || number.is_named && (has_counter || !is_round || parts(&plain).any(is_split))
@@ -496,6 +503,10 @@ mod tests {
         ("K@5:0.N1 K@10:0.N3", "0.21, 0.23"),
         ("epoch N real: 0.N1 g_loss: 0.5", "0.21"),
         ("Epoch N errors: 9N", "92"),
+        ("{'fdr': 0.25, 'tpr': 0.95, 'shd': 7}", "0.25, 7"),
+        ("Epoch N: loss 0.4, correct 68N", "682"),
+        ("Epoch N loss 0.4, SHD 9\nEpoch N loss 0.3, SHD 4", "4"),
+        ("Episode N: cleared 68\nEpisode N: cleared 5", "5"),
         ("Epoch N loss delta 0.N", "0.2"),
         ("准确率0.617N", "0.6172"),
         ("loss 0.5\ntest l1 0.31", "0.31"),
@@ -615,6 +626,8 @@ mod tests {
             "Updating learning rate to 0.00N",
             "Python 3.11 with torch 2.1, took 1.N s",
             "Class mAP50): 100%|###|",
+            "Epoch N loss 0.5, tokens N000",
+            "Epoch N loss 0.5, patience 3\nEpoch N loss 0.5, patience 0",
         ] {
             assert_eq!(warnings(form), [""; 0], "{form}");
         }

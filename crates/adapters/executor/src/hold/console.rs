@@ -344,7 +344,7 @@ impl Console {
         let of_rows = self
             .lines
             .unnamed_warning()
-            .filter(|_| self.points.is_empty());
+            .filter(|_| !self.points.has_curve);
         let unread = of_bars.or(of_rows).filter(|_| self.of_clients.is_empty());
         for line in self
             .record_hidden_curves(recorder)

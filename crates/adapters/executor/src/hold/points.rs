@@ -15,6 +15,8 @@ pub(super) const MAX_NAMES: usize = types::MetricPoint::MAX_NAMES;
 #[derive(Debug)]
 pub(super) struct PointQuota {
     names: BTreeSet<String>,
+    /// A metric has several points.
+    pub(super) has_curve: bool,
     available: u64,
     filled_ms: u64,
     /// Dropped since it was told last.
@@ -36,6 +38,7 @@ impl PointQuota {
     pub(super) fn new(now_ms: u64) -> Self {
         Self {
             names: BTreeSet::new(),
+            has_curve: false,
             available: BURST_POINTS,
             filled_ms: now_ms,
             dropped: 0,
@@ -48,7 +51,9 @@ impl PointQuota {
         let RecordBody::Scalar { name, .. } = record else {
             return Verdict::Keep(None);
         };
-        if !self.names.contains(name) {
+        if self.names.contains(name) {
+            self.has_curve = true;
+        } else {
             if self.names.len() >= MAX_NAMES {
                 let first = !std::mem::replace(&mut self.has_told_names, true);
                 let said = format!(

@@ -91,7 +91,9 @@ pub fn resembles_log(path: &str, text: &str) -> bool {
     let text = format!("{path} {text}").to_ascii_lowercase();
     let words =
         || text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"._".contains(letter));
-    let is_fraction = |word: &&str| word.contains('.') && word.parse::<f64>().is_ok();
+    // The sign of an exponent ends the word.
+    let is_fraction =
+        |word: &&str| word.contains('.') && word.trim_end_matches('e').parse::<f64>().is_ok();
     let is_series = [
         "epoch",
         "step",
@@ -162,7 +164,8 @@ fn series_below_header(path: &str, text: &str) -> BTreeSet<String> {
 
 /// The name of a log that has only numbers, and whose rows start with a rising count. It stands for the unnamed columns.
 fn series_without_header(path: &str, text: &str) -> BTreeSet<String> {
-    let rows = text.lines().map(|line| {
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let rows = lines.map(|line| {
         let cells = line
             .split([' ', '\t', ',', ';', '[', ']'])
             .filter(|cell| !cell.is_empty());
@@ -322,6 +325,12 @@ mod tests {
             ("fl.csv", "comm_round,val_acc\n", "#,0.#", "val_acc"),
             ("losses.csv", "samples,val_loss\n", "#,0.#", "val_loss"),
             ("log.csv", "", "#,0.#,0.5", "log"),
+            (
+                "results.txt",
+                "# lr=0.1\n# epoch acc\n",
+                "#.0e+00 9.#e-01",
+                "results",
+            ),
             ("log.jsonl", "", "[#, 0.#]", "log"),
             ("train.log.1", "", "epoch # val_acc 0.#", "val_acc"),
             ("run.log.2027-01-05", "", "epoch # val_acc 0.#", "val_acc"),

@@ -81,7 +81,11 @@ pub(super) fn is_next_header(row: &table::Row, header: &[String]) -> bool {
     let has_result = names
         .iter()
         .any(|name| is_result(&name.to_ascii_lowercase()));
+    // NumPy's `savetxt` writes every line of a header as a comment.
+    let is_first = !header.iter().any(|name| is_counter(name));
+    let is_commented = |name: &&str| name.strip_prefix("# ").is_some_and(is_counter);
     names.iter().any(|name| is_counter(name))
+        || is_first && names.len() > 1 && names.first().is_some_and(is_commented)
         || header.iter().any(|name| is_counter(name))
             && (count == header.len() || has_result)
             && names.iter().all(is_name)
@@ -166,6 +170,7 @@ mod tests {
                 "results.md",
                 "# Results\n\n| epoch | acc |\n|---:|:---|\n| 1 | 0.5 |\n",
             ),
+            ("results.csv", "# lr=0.1\n# epoch,acc\n1.0e+00,5.0e-01\n"),
             ("metrics.dat", "# epoch,acc\n1.0e+00,5.0e-01\n"),
             ("log.csv", "a | b | c | d,epoch,acc\na | b | c | d,1,0.5\n"),
         ] {
