@@ -732,3 +732,18 @@ fn rows_without_names_get_a_warning_beside_a_final_result() {
     let log = node.muster(&["logs", &job.id]).err;
     assert!(log.contains("have no names"), "{log}");
 }
+
+#[test]
+fn a_multirun_beside_the_checkout_has_children_too() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p $TMPDIR/mr/0/.hydra; cd $TMPDIR/mr; echo a: 1 > multirun.yaml
+echo '- lr=0.5' > 0/.hydra/overrides.yaml; echo 'epoch 1 acc 0.25' > 0/t.log";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let filter = format!(
+        "parent = '{}' and params.lr = 0.5 and metrics.acc = 0.25",
+        job.id
+    );
+    let list: ExperimentList = node.ask(&["ls", "--all", "--where", &filter]);
+    assert_eq!(list.experiments.len(), 1);
+}

@@ -308,8 +308,13 @@ impl Selection {
         let models = BTreeSet::from_iter(
             paths.filter(|path| is_surely_model(path) || is_saved_by_pytorch(path)),
         );
-        let beside: BTreeSet<_> = models
+        // Hydra's trials become child runs only if their files are kept.
+        let multiruns = files
             .iter()
+            .map(|(path, _)| path)
+            .filter(|path| path.ends_with("/multirun.yaml"));
+        let multiruns = Vec::from_iter(multiruns.cloned());
+        let beside: BTreeSet<_> = (models.iter().chain(&multiruns))
             .map(|path| directory_of(path))
             .filter(|directory| !directory.is_empty())
             .collect();
