@@ -143,11 +143,7 @@ impl Unread {
             return;
         }
         self.has_results |= !used.is_empty();
-        let plain = without_other_numbers(&normalized(line).replace('│', "|"));
-        let plain = JOINED.replace_all(&plain, "$1 $2");
-        let plain = GLUED.replace_all(&plain, "$1 $2$3");
-        let plain = DOTS.replace_all(&plain, "$1: $2");
-        let plain = PAIR.replace_all(&plain, "$1:");
+        let plain = with_separate_numbers(line);
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
         let has_result = parts(&plain).any(|part| is_result(part) || part == "correct");
@@ -157,23 +153,19 @@ impl Unread {
         }
         let (shape, unused) = scan(&plain, used, has_counter);
         if used.is_empty() && REMARK.is_match(&plain) {
-            let is_of_result = plain.split([' ', ':', '\'']).any(is_result)
-                && !plain.trim_start().starts_with('(');
-            let fractions = unused
-                .iter()
-                .filter(|one| is_of_result && one.text.contains('.'));
-            return self.remarks.see(
-                shape,
-                line,
-                Vec::from_iter(fractions.flat_map(|one| one.text.parse())),
-            );
+            return self
+                .remarks
+                .see(shape, line, results_in_remark(&plain, &unused));
         }
         if self.reported.contains(&shape) {
             return;
         }
         if unused.is_empty() {
             let ratio = self.ratios.result_in(&plain, used);
-            let whole = || self.counts.result_in(has_counter.then_some(&plain)?, used);
+            let whole = || {
+                self.counts
+                    .result_in(has_counter.then_some(plain.as_str())?, used)
+            };
             if let Some(count) = ratio.or_else(whole) {
                 self.report(shape, line, &[count], used);
             }
@@ -248,6 +240,24 @@ impl Unread {
             self.warnings.push(last.to_owned());
         }
     }
+}
+
+fn results_in_remark(plain: &str, unused: &[Unused<'_>]) -> Vec<f64> {
+    let is_of_result =
+        plain.split([' ', ':', '\'']).any(is_result) && !plain.trim_start().starts_with('(');
+    let fractions = unused
+        .iter()
+        .filter(|one| is_of_result && one.text.contains('.'));
+    Vec::from_iter(fractions.flat_map(|one| one.text.parse()))
+}
+
+/// The line in lower case, with a space between each name and its number.
+fn with_separate_numbers(line: &str) -> String {
+    let plain = without_other_numbers(&normalized(line).replace('│', "|"));
+    let plain = JOINED.replace_all(&plain, "$1 $2");
+    let plain = GLUED.replace_all(&plain, "$1 $2$3");
+    let plain = DOTS.replace_all(&plain, "$1: $2");
+    PAIR.replace_all(&plain, "$1:").into_owned()
 }
 
 /// Whether a number has more significant digits than settings have.
@@ -627,6 +637,7 @@ mod tests {
             "Python 3.11 with torch 2.1, took 1.N s",
             "Class mAP50): 100%|###|",
             "Epoch N loss 0.5, tokens N000",
+            "loss 0.5\nm.py:7N: DeprecationWarning: This will error in future. (Deprecated NumPy 1.25.)",
             "Epoch N loss 0.5, patience 3\nEpoch N loss 0.5, patience 0",
         ] {
             assert_eq!(warnings(form), [""; 0], "{form}");

@@ -102,6 +102,10 @@ impl Filter {
             Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
                 Part::Readable(format!("{name} {line}").into())
             }
+            // Its numbers are versions.
+            _ if line.contains(": DeprecationWarning: ") || line.contains(": FutureWarning: ") => {
+                Part::Nothing
+            }
             // The heading of `muster metrics`, which a job may run.
             _ if line.contains("  attempt ") && line.trim_end_matches('s').ends_with(" point") => {
                 Part::Nothing
