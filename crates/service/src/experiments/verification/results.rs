@@ -31,6 +31,8 @@ const DETAILS: [(&str, &str); 5] = [
     ("clearml/configuration/", "configuration"),
     ("mlflow/dataset_digest/", "data set with the digest"),
 ];
+/// Left out if a job's log has warnings about its metrics.
+const UNREAD: &str = "any numbers that are in no curve (see the warnings in the log)";
 
 /// A checksum or a seed of this size was rounded when it was recorded.
 const ROUNDED: std::ops::Range<f64> = 9_007_199_254_740_992.0..f64::INFINITY;
@@ -246,10 +248,7 @@ impl Handle {
                 message,
             ));
         }
-        if run.log_notice.is_some() {
-            let unread = "any numbers that are in no curve (see the warnings in the log)";
-            results.left_out.push(unread.to_owned());
-        }
+        (results.left_out).extend(run.log_notice.as_ref().map(|_| UNREAD.to_owned()));
         let mut count: usize = results.points.values().map(Vec::len).sum();
         let mut all: BTreeMap<String, Vec<Point>> = BTreeMap::new();
         run.scan(|name, point| {
