@@ -40,7 +40,7 @@ fn variables(node: &Node) -> BTreeMap<String, String> {
 }
 
 /// Adds top-level settings to a node that has not started.
-fn configure(node: &Node, settings: &str) {
+pub(crate) fn configure(node: &Node, settings: &str) {
     let file = node.data().join("muster.toml");
     fs::write(
         &file,

@@ -99,3 +99,25 @@ fn who_asks_for_what_there_is_not_is_told_what_to_do() {
     assert_eq!(status, 400, "{body}");
     assert!(body.contains("bad-points"), "{body}");
 }
+
+#[test]
+fn memory_that_forked_workers_share_counts_once_without_cgroups() {
+    let lab = Lab::new();
+    let node = lab.machine("a");
+    crate::tracking::configure(&node, "cgroups = false");
+    node.up(&["--new"]);
+    let script = "import os, time
+held = bytearray(os.urandom(1 << 20)) * 100
+for worker in range(4):
+    if not os.fork():
+        break
+time.sleep(1000)";
+    let id = node.submit(&["--", "python3", "-c", script]);
+    let sample = wait_until(PATIENCE, "a sample has all workers", || {
+        let view: SamplesView = node.ask(&["usage", &id]);
+        view.points.into_iter().find(|sample| sample.processes >= 5)
+    });
+    node.muster(&["stop", &id]).success();
+    let mebibytes = sample.peak_memory_bytes >> 20;
+    assert!((100..200).contains(&mebibytes), "{sample:?}");
+}

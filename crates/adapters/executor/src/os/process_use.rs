@@ -1,4 +1,4 @@
-//! What `/proc` counts for a process: bytes to and from disks, bytes over the network of its namespace.
+//! What `/proc` counts for a process: memory, bytes to and from disks, bytes over the network of its namespace.
 //!
 //! Each returns none for a process that is gone, for one that may not be looked at, and where the kernel counts nothing:
 //! processes end while they are looked at, so none is no error.
@@ -39,6 +39,14 @@ impl Transferred {
             outward: self.outward.max(other.outward),
         }
     }
+}
+
+/// The resident memory of a process, with each page divided among the processes that share it.
+pub(crate) fn proportional_bytes(pid: u32) -> Option<u64> {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).ok()?;
+    let field = text.lines().find_map(|line| line.strip_prefix("Pss:"))?;
+    let kibibytes: u64 = field.trim_end_matches("kB").trim().parse().ok()?;
+    Some(kibibytes << 10)
 }
 
 /// Disk bytes of a process and of the children that it waited for, as the kernel adds them up (`wait_task_zombie` in

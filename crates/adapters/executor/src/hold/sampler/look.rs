@@ -4,7 +4,7 @@ use std::io;
 
 use crate::os::process_tree::{self, Process};
 use crate::os::process_use::{
-    NetworkCounters, Transferred, disk_bytes, network_bytes, reaped_disk_bytes,
+    NetworkCounters, Transferred, disk_bytes, network_bytes, proportional_bytes, reaped_disk_bytes,
 };
 use crate::sandbox::cgroup::JobCgroups;
 
@@ -47,17 +47,30 @@ pub(super) fn look_at(members: &[u32], cgroups: &JobCgroups) -> Look {
 
 fn sum(tree: &[Process], cgroups: &JobCgroups) -> Look {
     let pids: Vec<u32> = tree.iter().map(|process| process.pid).collect();
-    let resident = || tree.iter().map(|process| process.resident_bytes).sum();
     let counted = || tree.iter().map(|process| process.cpu_ms).sum::<u64>() + reaped_cpu_ms();
     let threads: u32 = tree.iter().map(|process| process.threads).sum();
     Look {
         cpu_ms: cgroups.cpu_ms().unwrap_or_else(counted),
-        memory_bytes: cgroups.memory().unwrap_or_else(resident),
+        memory_bytes: cgroups.memory().unwrap_or_else(|| memory_of(tree)),
         processes: u32::try_from(tree.len()).unwrap_or(u32::MAX),
         threads,
         disk: disk(&pids),
         network: network_bytes(&pids),
     }
+}
+
+/// Counts a page once, however many forked workers share it. The result is at least the size of the largest process, because its
+/// share of a library is smaller while other jobs use that too.
+fn memory_of(tree: &[Process]) -> u64 {
+    let sizes = tree.iter().map(|process| process.resident_bytes);
+    let (largest, total) = (sizes.clone().max().unwrap_or(0), sizes.sum::<u64>());
+    // The kernel walks the page tables for a share, which is not worth it beside a few small helpers.
+    if total - largest <= largest / 20 {
+        return total;
+    }
+    let share =
+        |process: &Process| proportional_bytes(process.pid).unwrap_or(process.resident_bytes);
+    tree.iter().map(share).sum::<u64>().max(largest)
 }
 
 /// What is left to look at when the tree is gone: its own network namespaces are gone with it, the host's is there.
