@@ -403,8 +403,14 @@ impl Selection {
             if inside.contains("/.") {
                 return may_be_own(inside) && (is_surely_model(inside) || is_surely_result(inside));
             }
+            // Other programs rarely write to the top of a home, except for an editor or a shell.
+            let is_at_top = directory_of(inside).is_empty()
+                && ![".py", ".sh", ".log", ".out", ".lock", ".pid", "~"]
+                    .iter()
+                    .any(|end| path.ends_with(end));
             is_result(path)
-                || may_be_own(inside) && (is_in_new_directory(path) || has_model_format(inside))
+                || may_be_own(inside)
+                    && (is_at_top || is_in_new_directory(path) || has_model_format(inside))
         });
         self.name_outside(
             &models,
@@ -507,7 +513,8 @@ mod tests {
             ("a.json", r#"{"learner":{"attributes":{}"#),
             ("a.txt", "tree\nversion=v4\n"),
             ("new/samples.de", "1"),
-            ("notes.txt", "tree"),
+            ("theta.txt", "1"),
+            ("train.py", "1"),
         ];
         std::fs::create_dir(home.path().join("new")).unwrap();
         for (name, text) in files {
@@ -517,7 +524,7 @@ mod tests {
         selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
         assert_eq!(
             files.map(|(name, _)| selection.left_out[0].contains(name)),
-            [true, true, true, true, true, true, false]
+            [true, true, true, true, true, true, true, false]
         );
     }
 }
