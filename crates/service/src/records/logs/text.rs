@@ -71,7 +71,12 @@ impl Text {
             Ok(text) => text.len(),
         };
         let rest = self.rest.split_off(whole);
-        let text = String::from_utf8_lossy(&self.rest).into_owned();
+        let mut text = String::with_capacity(self.rest.len());
+        for chunk in self.rest.utf8_chunks() {
+            text.push_str(chunk.valid());
+            // Unlike a replacement character, an escape keeps the byte readable.
+            text.extend(chunk.invalid().escape_ascii().map(char::from));
+        }
         self.rest = rest;
         text
     }
@@ -100,10 +105,10 @@ mod tests {
             .map(|part| text.push(part))
             .collect();
         assert_eq!(parts, "a€b");
-        assert_eq!(text.push(b"\xff\xfe!"), "\u{fffd}\u{fffd}!");
+        assert_eq!(text.push(b"\xff\xfe!"), r"\xff\xfe!");
         assert_eq!(
             text.push(b"\xffok\xe2\x82") + &text.push(b"\xac"),
-            "\u{fffd}ok€"
+            r"\xffok€"
         );
     }
 }
