@@ -147,7 +147,7 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
             pool(["1", "2", "3"]),
             pool(["3", "1", "2"]),
             0,
-            "all 7 metrics and outputs are the same, bit by bit\n",
+            "all 7 metrics and outputs are the same, bit by bit (the console counts only by its metrics)\n",
         ),
         (
             named("4264204398"),
@@ -466,7 +466,7 @@ fn verify_names_numbers_in_paths_and_changes_to_the_registry() {
         (
             saved("$(date -d yesterday +%F)/10-00-00/$(date +%s)1"),
             saved("$(date +%F)/11-00-00/$(date +%s)2"),
-            "bit by bit\n",
+            "bit by bit (the console counts only by its metrics)\n",
         ),
         (
             saved("1048221101"),

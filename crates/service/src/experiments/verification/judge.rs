@@ -22,6 +22,8 @@ pub(crate) const IGNORED: &str = "ignored";
 pub(crate) const LEFT_OUT: &str = "left-out";
 /// Neither metrics nor outputs.
 pub(crate) const NOTHING: &str = "nothing-to-compare";
+/// A printed answer that is no metric may differ whatever the verdict is.
+const CONSOLE: &str = "(the console counts only by its metrics)";
 
 /// These end the name of points that another source of the same metric hides.
 pub(crate) const PRINTED: &str = " (printed)";
@@ -352,12 +354,12 @@ fn verdict_of_compared(
     match count(WITHIN) {
         0 => (
             IDENTICAL,
-            format!("all {judged} metrics and outputs are the same, bit by bit"),
+            format!("all {judged} metrics and outputs are the same, bit by bit {CONSOLE}"),
         ),
         within => (
             WITHIN,
             format!(
-                "{within} of {judged} metrics and outputs are within tolerance, the others the same bit by bit"
+                "{within} of {judged} metrics and outputs are within tolerance, the others the same bit by bit {CONSOLE}"
             ),
         ),
     }
