@@ -60,6 +60,8 @@ fn the_cells_of_a_notebook_run_and_report_metrics() {
     fs::create_dir(&code).unwrap();
     let notebook = r#"{"cells":[
         {"cell_type":"code","source":["import sys\n","x = float(sys.argv[1])"]},
+        {"cell_type":"code","source":["[x, 'shown']"]},
+        {"cell_type":"code","source":["'hidden';"]},
         {"cell_type":"code","source":["print(f'metric: loss={x}')"]}]}"#;
     fs::write(code.join("train.ipynb"), notebook).unwrap();
     let id = node.submit_code(&code, &["--env-mode", "none", "train.ipynb", "0.5"]);
@@ -86,6 +88,7 @@ fn the_cells_of_a_notebook_run_and_report_metrics() {
     }
     let page = node.muster(&["show", &id]).success();
     assert!(page.contains("  train.ipynb 0.5\n"), "{page}");
+    assert_eq!(node.logs(&id), "[0.5, 'shown']\nmetric: loss=0.5\n");
     let metrics = node.muster(&["metrics", &id]).success();
     assert!(
         metrics.contains("loss") && metrics.contains("0.5"),

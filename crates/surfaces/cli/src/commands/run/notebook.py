@@ -96,6 +96,8 @@ def run_plain(name: str, text: str) -> None:
             save("display", "png", png_of(value))
         elif hasattr(type(value), "_repr_png_"):
             save_displayed(dict([("image/png", value._repr_png_())]))
+        elif value is not None and not text.rstrip().endswith(";"):
+            print(repr(value))
 
 
 def saving(show: Callable[..., None]) -> Callable[..., None]:
@@ -115,9 +117,11 @@ def runner() -> tuple[Callable[[str, str], None], dict[str, Any]]:
     # Python's own traceback is plain text, which the diagnosis reads.
     shell.showtraceback = shell.showsyntaxerror = lambda *_args, **_kwargs: None
     shell.display_formatter.formatters["image/png"].for_type_by_name("matplotlib.figure", "Figure", png_of)
+    # The number in "Out[0]:" would look like a result.
+    shell.displayhook.write_output_prompt = lambda: None
     shell.display_pub.publish = saving(shell.display_pub.publish)
     shell.displayhook.write_format_data = saving(shell.displayhook.write_format_data)
-    return lambda _name, text: shell.run_cell(text).raise_error(), shell.user_ns
+    return lambda _name, text: shell.run_cell(text, silent=text.rstrip().endswith(";")).raise_error(), shell.user_ns
 
 
 def given_values(switches: list[str]) -> dict[str, str]:
