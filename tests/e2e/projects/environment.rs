@@ -295,12 +295,17 @@ fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named(
         "python",
     )
     .success();
-    std::fs::write(root.join("train.py"), SHOW).unwrap();
-    let said = ran(&node, &root, "python train.py", &[("PATH", &path)]).said;
-    assert!(
-        said.contains("the job gets the published tiny") && !said.contains("published extra"),
-        "{said}"
-    );
+    for script in [
+        SHOW,
+        "import importlib\nimportlib.import_module('ti' + 'ny')",
+    ] {
+        std::fs::write(root.join("train.py"), script).unwrap();
+        let said = ran(&node, &root, "python train.py", &[("PATH", &path)]).said;
+        assert!(
+            said.contains("the job gets the published tiny") && !said.contains("published extra"),
+            "{said}"
+        );
+    }
 }
 
 #[test]

@@ -172,7 +172,8 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
             found[name]["edited"] = outdated_file(package, source)
         requires[name] = package.requires or []
     used = needed_by([name for name, package in found.items() if package["modules"]], requires)
-    for name in used & set(published):
+    # With importlib, the code may load any package by a computed name.
+    for name in set(published) if "importlib" in sys.argv[1:] and sys.prefix != sys.base_prefix else used & set(published):
         found[name]["edited"] = edited_file(published[name])
     absent = needed_by(list(found), requires, extras="") - set(found)
     for name, entry in found.items():
