@@ -247,3 +247,30 @@ fn inline_code_in_any_language_and_exported_functions_are_inputs() {
         assert_eq!(said.contains("warning"), !expected.is_empty(), "{said}");
     }
 }
+
+#[test]
+fn settings_of_make_bash_and_the_locale_are_passed_or_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let by_prefix = "import os\n[key for key in os.environ if key.split('_')[0] == 'LAB']";
+    let files = [
+        ("Makefile", "all:\n"),
+        ("t.sh", "echo $LC_ALL"),
+        ("t.py", by_prefix),
+    ];
+    let root = checkout(&lab, &files);
+    for (line, name, value, is_named) in [
+        ("make", "MAKEFLAGS", "BS=64", true),
+        ("make", "MAKEFLAGS", "-j8", false),
+        ("bash t.sh", "BASH_ENV", "../settings", true),
+        ("bash t.sh", "BASH_ENV", "/usr/share/lmod/init/bash", false),
+        ("python3 t.py", "BASH_ENV", "../settings", false),
+        ("python3 t.py", "LAB_RATE", "3", true),
+    ] {
+        let said = ran(&node, &root, line, &[(name, value)]).said;
+        let option = format!("--env {name}");
+        assert_eq!(said.contains(&option), is_named, "{name}={value}: {said}");
+    }
+    let job = ran(&node, &root, "bash t.sh", &[("LC_ALL", "POSIX")]);
+    assert_eq!(job.log, "POSIX\n");
+}

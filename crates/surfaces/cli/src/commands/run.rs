@@ -89,6 +89,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     pass_from_shell(&TELEMETRY_SWITCHES, &mut request);
     // Any program may convert between local times and Unix times.
     pass_from_shell(&["TZ"], &mut request);
+    pass_plain_locale(&mut request);
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
         let libraries = environment.map(|found| found.libraries).unwrap_or_default();
@@ -122,6 +123,14 @@ const TELEMETRY_SWITCHES: [&str; 6] = [
     "MLFLOW_DISABLE_TELEMETRY",
     "RAY_USAGE_STATS_ENABLED",
 ];
+
+/// People choose the C locale to fix how text sorts and matches. A node may lack any other.
+fn pass_plain_locale(request: &mut SubmitRequest) {
+    let is_plain =
+        |name: &&str| std::env::var(name).is_ok_and(|value| value == "C" || value == "POSIX");
+    let names = ["LC_ALL", "LC_COLLATE", "LC_CTYPE", "LC_NUMERIC"];
+    pass_from_shell(&Vec::from_iter(names.into_iter().filter(is_plain)), request);
+}
 
 /// Floating-point sums depend on the number of threads, so the shell's choice holds unless an option sets the cores.
 fn pass_thread_counts(request: &mut SubmitRequest, session: &Session) {

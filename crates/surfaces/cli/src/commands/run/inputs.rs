@@ -160,6 +160,7 @@ pub(super) fn named_by(
     scan.add_earlier_models(&request.command);
     scan.add_variables_of_unnamed_code(&request.command);
     scan.add_variables_of_other_languages();
+    scan.add_variables_of_interpreters();
     scan.add_dotenv();
     scan.add_plugins();
     scan.add_cached_files();

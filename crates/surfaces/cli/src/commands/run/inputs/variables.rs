@@ -172,6 +172,15 @@ impl Scan<'_> {
             };
             self.variables.extend(exported().filter(is_word));
         }
+        if modules.iter().any(|text| takes_all_variables(text)) {
+            let quoted = modules.iter().flat_map(|text| text.split(['"', '\'']));
+            let quoted: HashSet<_> = quoted.collect();
+            let has_prefix = |name: &String| {
+                name.split_once('_')
+                    .is_some_and(|(start, _)| start.len() > 1 && quoted.contains(start))
+            };
+            self.variables.extend(exported().filter(has_prefix));
+        }
         if modules.iter().any(|text| matches_in_any_case(text)) {
             let is_setting = |name: &String| words.contains(&*name.to_ascii_lowercase());
             self.variables.extend(exported().filter(is_setting));
@@ -195,6 +204,28 @@ impl Scan<'_> {
         );
         self.variables
             .extend(names_of_runtime(&(&self.imported - &own)));
+    }
+
+    /// Notes the variables through which make and bash take settings.
+    pub(super) fn add_variables_of_interpreters(&mut self) {
+        let value = |name: &str| std::env::var(name).unwrap_or_default().to_lowercase();
+        let has_file = |endings: [&str; 2]| {
+            let mut names = self.files.iter().map(|file| file.to_string_lossy());
+            names.any(|name| endings.iter().any(|ending| name.ends_with(ending)))
+        };
+        let sets_variables = value("MAKEFLAGS")
+            .split(' ')
+            .any(|word| word.contains('=') && !word.starts_with('-'));
+        let of_make = sets_variables && has_file(["akefile", ".mk"]);
+        // Environment modules set it in every shell, only to define their command.
+        let is_of_modules = ["lmod", "modules"]
+            .iter()
+            .any(|word| value("BASH_ENV").contains(word));
+        let of_bash = !is_of_modules && has_file([".sh", ".bash"]);
+        self.variables
+            .extend(of_make.then(|| "MAKEFLAGS".to_owned()));
+        self.variables
+            .extend(of_bash.then(|| "BASH_ENV".to_owned()));
     }
 }
 
@@ -370,9 +401,9 @@ fn settings_fields(text: &str) -> Vec<&str> {
 pub(super) fn is_only_in_shell(name: &str) -> bool {
     let is_provided = PROVIDED.split_ascii_whitespace().any(|known| known == name)
         || name.to_ascii_lowercase().ends_with("_proxy")
-        || PROVIDED_PREFIXES
-            .iter()
-            .any(|prefix| name.starts_with(prefix) && name != "SLURM_ARRAY_TASK_ID");
+        || PROVIDED_PREFIXES.iter().any(|prefix| {
+            name.starts_with(prefix) && !["SLURM_ARRAY_TASK_ID", "BASH_ENV"].contains(&name)
+        });
     !is_provided && std::env::var_os(name).is_some_and(|value| !value.is_empty())
 }
 
