@@ -1,6 +1,7 @@
 //! Submitting, listing, changing and comparing experiments.
 
 pub(crate) mod again;
+mod clone_warnings;
 pub(crate) mod compare;
 pub(crate) mod groups;
 pub(crate) mod late;

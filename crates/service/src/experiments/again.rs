@@ -10,7 +10,6 @@ use types::{
 };
 
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::places::{surprises, useless_parameters};
 use crate::experiments::spec_request::{check_filled_paths, spec_of};
 use crate::experiments::spec_views::request_of;
 use crate::experiments::submit::key_reused;
@@ -47,22 +46,6 @@ fn is_own_template(original: &ExperimentSpec, name: &str) -> bool {
     let is_fixed = |value: &String| !types::parameter_places(value).contains(&name);
     original.parameters.iter().all(|(known, _)| known != name)
         && original.argument(name).as_ref().is_some_and(is_fixed)
-}
-
-/// A warning if the original logged another value than it got for an argument that is a parameter of the clone.
-fn different_meaning(
-    original: &ExperimentSpec,
-    run: &Entity,
-    clone: &ExperimentSpec,
-) -> Option<String> {
-    original.arguments().into_iter().find_map(|(name, given)| {
-        let logged = run.parameters.get(&name)?;
-        let is_same = logged.eq_ignore_ascii_case(&given)
-            || logged.parse::<f64>().is_ok_and(|number| given.parse() == Ok(number));
-        (!is_same && clone.parameters.iter().any(|(known, _)| *known == name)).then(|| {
-            format!("the original got {name}={given} and logged {logged:.60}; the clone's {name} is its argument, so compare logged/{name} with the original's")
-        })
-    })
 }
 
 impl Handle {
@@ -288,41 +271,6 @@ impl Handle {
             entity
                 .filter(|run| run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty()),
         )
-    }
-
-    async fn clone_warnings(
-        &self,
-        id: &str,
-        original: &ExperimentSpec,
-        clone: &ExperimentSpec,
-    ) -> Result<Vec<String>, ServiceError> {
-        let task = self.parameter_source(id).await?;
-        let is_known = |name: &str| {
-            // A new command may have dropped the placeholder through which the script got it.
-            original
-                .parameters
-                .iter()
-                .any(|pair| pair.0 == name && clone.parameters.contains(pair))
-                && !original.has_placeholder(name)
-                || is_read_from(task.as_ref(), name)
-        };
-        let mut warnings = surprises(clone);
-        warnings.extend(self.omitted_stages(&clone.after).await);
-        warnings.extend(useless_parameters(is_known, clone));
-        let run = self.find_subject(id, vec![Part::Parameters]).await?.entity;
-        warnings.extend(run.and_then(|run| different_meaning(original, &run, clone)));
-        warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
-            let old = original.argument(name)?;
-            let is_boolean = |text: &str| ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());
-            if is_boolean(new) && !is_boolean(&old) && !original.has_placeholder(name) {
-                return Some(format!("{name}={new} replaces `{old}`; if --{name} is a switch before a positional argument, give the whole command"));
-            }
-            let is_numbers = old.split(' ').all(|word| word.parse::<f64>().is_ok());
-            (is_numbers && old.contains(' ') && !new.contains(' ')).then(|| {
-                format!("{name}={new} replaces all of `{old}`; if a number there is a positional argument, give the whole command")
-            })
-        }));
-        Ok(warnings)
     }
 
     /// Fetches the list of versions that it is to have; does without, and says so, if no machine that answers has it.
