@@ -156,7 +156,7 @@ fn verify_compares_media_or_names_them_as_left_out() {
         (
             "none",
             0,
-            "all 3 metrics and outputs are the same, bit by bit",
+            "all 3 metrics and outputs are the same, bit by bit (the console counts only by its metrics)",
         ),
         ("rounded", 3, "loss (TensorBoard) is different"),
         ("histogram", 3, "histogram weights is different"),
