@@ -55,6 +55,31 @@ impl MetricPattern {
         self.0.capture_names().flatten().filter_map(field).collect()
     }
 
+    /// The first group that has only a part of a number: its name, that part and the whole number.
+    pub(crate) fn cut_number<'a>(&'a self, line: &'a str) -> Option<(&'a str, &'a str, &'a str)> {
+        static NUMBER: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r"(?-u)\d+(?:,\d{3}\b)*(?:\.\d+)?").expect("the tests compile it")
+        });
+        let found = self.0.captures(line)?;
+        let is_taken = |at: usize| {
+            let mut groups = found.iter().skip(1).flatten();
+            groups.any(|group| group.range().contains(&at))
+        };
+        self.0.capture_names().flatten().find_map(|name| {
+            let group = found.name(name)?;
+            let mut numbers = NUMBER.find_iter(line);
+            let number =
+                numbers.find(|one| one.start() < group.end() && group.start() < one.end())?;
+            // In `1,200`, another group may take the rest. A fraction of zeros changes no value.
+            let digits = number.as_str().trim_end_matches('0').strip_suffix('.');
+            let end = number.start() + digits.unwrap_or(number.as_str()).len();
+            let is_lost = |at: usize| line.as_bytes()[at].is_ascii_digit() && !is_taken(at);
+            (number.start()..end)
+                .any(is_lost)
+                .then(|| (name, group.as_str(), number.as_str()))
+        })
+    }
+
     /// Whether a line would match if its numbers had no sign or exponent, and were finite.
     pub(crate) fn matches_with_plain_numbers(&self, line: &str) -> bool {
         static UNUSUAL: LazyLock<Regex> = LazyLock::new(|| {

@@ -11,6 +11,8 @@ const STEP: &str = "step";
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     pub(super) step: Option<i64>,
+    /// The step as it was written, if it had a fraction.
+    pub(super) fractional_step: Option<f64>,
     pub(super) values: Vec<(String, f64)>,
     /// The names of the fields that have no number.
     pub(super) blanks: Vec<String>,
@@ -25,6 +27,10 @@ impl Fields {
             let text = bare(text);
             if name == STEP {
                 fields.step = step_of(text);
+                fields.fractional_step = text
+                    .parse()
+                    .into_iter()
+                    .find(|step: &f64| step.fract().abs() > 0.0);
                 has_bad_step = fields.step.is_none();
             } else if let Ok(value) = text.parse() {
                 fields.values.push((name.to_owned(), value));

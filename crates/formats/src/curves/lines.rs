@@ -78,7 +78,7 @@ pub struct LineMetrics {
     kinds: Kinds,
     mixtures: Mixtures,
     labels: labels::Labels,
-    /// About the first number that a pattern missed, or match that was no number.
+    /// About the first number that a pattern missed or cut, match that was no number, or step with a fraction.
     unparsed: Option<String>,
     has_counted_redraws: bool,
     has_counted_dicts: bool,
@@ -382,11 +382,13 @@ impl LineMetrics {
             .any(|fields| !fields.blanks.is_empty() || fields.values.is_empty());
         for Fields {
             step,
+            fractional_step,
             values,
             blanks,
             ..
         } in found
         {
+            self.see_fractional_step(fractional_step);
             self.gaps.see(&values, &blanks);
             self.text.see_stated_step(step);
             self.add(values, step, Form::Stated);

@@ -182,7 +182,7 @@ impl TextCurves {
             .chain(self.lone.warning.clone())
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
-            .chain(self.units.warning.clone())
+            .chain(self.units.warnings())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {

@@ -46,6 +46,11 @@ impl LineMetrics {
                     r"--metric-pattern misses `{text:.160}`, because of a sign, an exponent or a NaN; \S+ matches every number"
                 ));
             }
+            if self.unparsed.is_none() {
+                self.unparsed = pattern.cut_number(text).map(|(name, part, whole)| {
+                    format!(r"--metric-pattern takes only `{part}` of `{whole}` as {name}; \S+ matches every number, and .*? skips less than .*")
+                });
+            }
             let numbers = Vec::from_iter(
                 groups
                     .iter()

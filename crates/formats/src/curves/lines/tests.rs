@@ -462,3 +462,24 @@ fn the_evaluations_at_the_trainers_start_are_in_their_curves() {
         assert_eq!(own, [(0, 2.5), (5, 1.5)], "{epoch}");
     }
 }
+
+#[test]
+fn a_number_that_loses_some_of_its_digits_gets_a_warning() {
+    for (pattern, line, expected) in [
+        (r"loss (?<a>[\d.]+)", "loss 1,234.5", "`1` of `1,234.5`"),
+        (r"loss.*(?<a>[\d.]+)$", "loss 12.53", "`3` of `12.53`"),
+        (r"(?<a>\S+) at (?<step>\d+)", "1 at 1,200", "as step"),
+        (r"(?<step>[\d.]+)k (?<a>\S+)", "2.5k 1", "recorded as 2"),
+        (r"x(?<a>y)", "metric: a=1 step=0.5", "recorded as 0"),
+        (r"(?<step>\d+),(?<a>\d+)", "1,200", ""),
+        (r"(?<step>\d+)\S* (?<a>\S+)", "10.00 0.5", ""),
+    ] {
+        let mut metrics = LineMetrics::new(vec![pattern.parse().unwrap()], false);
+        read(&mut metrics, line);
+        let warning = metrics.unparsed().unwrap_or_default();
+        assert!(
+            warning.contains(expected) && warning.is_empty() == expected.is_empty(),
+            "{line}: {warning}"
+        );
+    }
+}

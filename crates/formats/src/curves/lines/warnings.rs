@@ -115,7 +115,18 @@ impl LineMetrics {
         self.unnamed.example.as_deref()
     }
 
-    /// A warning about the first match of a pattern that was no number.
+    pub(super) fn see_fractional_step(&mut self, step: Option<f64>) {
+        if let Some(step) = step {
+            self.unparsed.get_or_insert_with(|| {
+                format!(
+                    "steps are whole numbers, so step {step} is recorded as {}",
+                    step.trunc()
+                )
+            });
+        }
+    }
+
+    /// A warning about the first number that was not read as it was printed.
     #[must_use]
     pub fn unparsed(&self) -> Option<&str> {
         self.unparsed.as_deref()

@@ -21,9 +21,18 @@ static DIGIT_SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
 static POWER: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\d) ?(?:x|\*|(?u:\x{d7})) ?10(?:\^|\*\*)\(?([-+]?\d+)\)?"));
 
+/// `5万` and `step 4 x 1000`.
+static MULTIPLE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"([0-9])万|((?:step|iter|iteration)[ :=]+[0-9]+) ?[x*×] ?1(0+)(?-u:\b)")
+});
+
 /// Removes separators of digits, and writes powers of ten with `e`.
 pub(in crate::curves::text) fn plain(line: &str) -> String {
-    let mut line = line.to_owned();
+    let with_exponent = |found: &Captures<'_>| match found.get(1) {
+        Some(digit) => format!("{}e4", digit.as_str()),
+        None => format!("{}e{}", &found[2], found[3].len()),
+    };
+    let mut line = MULTIPLE.replace_all(line, with_exponent).into_owned();
     while DIGIT_SEPARATOR.is_match(&line) {
         line = DIGIT_SEPARATOR.replace_all(&line, "$1$2$3$4").into_owned();
     }
