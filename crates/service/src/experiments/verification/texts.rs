@@ -12,7 +12,11 @@ pub(super) fn is_result(path: &str) -> bool {
     path.ends_with(".txt") && words.iter().any(has_stem) && !words.iter().any(|word| word == "log")
 }
 
-/// Whether a line has a duration, a time of day, a date, a path or an id.
+fn is_path(word: &str) -> bool {
+    word.contains('/') && word.contains(char::is_alphabetic)
+}
+
+/// Whether a line has a duration, a rate, a time of day, a date or an id.
 fn may_describe_run(line: &str) -> bool {
     let digits = line.replace(|letter: char| letter.is_ascii_digit(), "0");
     let is_long_integer = |word: &str| word.len() >= 8 && word.bytes().all(|byte| byte == b'0');
@@ -23,14 +27,27 @@ fn may_describe_run(line: &str) -> bool {
         || digits
             .split([' ', '\t', '_', '-', '='])
             .any(is_long_integer)
-        || line.contains('/') && line.contains(char::is_alphabetic)
         || digits.split(['0', ' ']).any(is_timing)
         || words_of(&digits.replace('0', " ")).iter().any(is_of_time)
 }
 
-/// None if only such lines differ.
+/// A line without its paths, which may name the run. `None` if the rest may describe the run too.
+fn result_in(line: &str) -> Option<String> {
+    let words = line.split_inclusive([' ', '\t', ',', ';', ':', '=']);
+    // `it/s` is a unit.
+    let rest = String::from_iter(words.filter(|word| !is_path(word) || is_rate(word)));
+    (!may_describe_run(&rest)).then_some(rest)
+}
+
+fn is_rate(word: &str) -> bool {
+    let word = word.trim_matches(|letter: char| !letter.is_alphabetic());
+    word.split('/')
+        .any(|part| ["s", "sec", "ms", "min", "h"].contains(&part))
+}
+
+/// None if only paths and such lines differ.
 pub(super) fn verdict(original: &str, repeat: &str) -> Option<&'static str> {
-    let results = |text| str::lines(text).filter(|line| !may_describe_run(line));
+    let results = |text| str::lines(text).filter_map(result_in);
     results(original).ne(results(repeat)).then_some(DIFFERENT)
 }
 
@@ -43,6 +60,10 @@ mod tests {
         for (form, expected) in [
             ("0.12345678901N", Some(DIFFERENT)),
             ("took 1.Ns\ncase 1 class N", Some(DIFFERENT)),
+            ("img/a.png 0.5N", Some(DIFFERENT)),
+            ("data/id/s1.png,0.5N", Some(DIFFERENT)),
+            ("val/acc: 0.5N", Some(DIFFERENT)),
+            ("speed 1N.5 img/s\n2N.1it/s\n/tmp/aN/b.png 0.5", None),
             ("acc 0.5\nepochTime 1.N", None),
             ("10:00:0N acc 0.5", None),
             ("run_179844452N\nsaved in runs/N\n1.Nms", None),
