@@ -50,6 +50,12 @@ fn show_gives_back_the_changes_that_an_experiment_ran_with() {
             fs::read(code.join(name)).unwrap()
         );
     }
+
+    git(&code, &["config", "core.autocrlf", "input"]);
+    fs::write(code.join("train.py"), "print(1)\r\nprint(4)\r\n").unwrap();
+    let id = node.submit_code(&code, &["--", "true"]);
+    let patch = node.muster(&["show", &id, "--diff"]).success();
+    assert!(patch.contains("# \"train.py\" had CRLF"), "{patch}");
 }
 
 #[test]

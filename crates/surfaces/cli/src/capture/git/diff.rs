@@ -40,6 +40,7 @@ pub(super) fn of(
     };
     let error = match diff.without(&[]) {
         Err(error @ Error::Git { .. }) => error,
+        Ok(patch) => return Ok([diff.line_ending_notes(&patch), patch].concat()),
         other => return other,
     };
 
@@ -120,6 +121,33 @@ impl Diff<'_> {
                     Err(_) => binary,
                 });
         Ok(Vec::from_iter(chosen).concat())
+    }
+
+    /// A line for each changed file that has CRLF here, and LF in git and therefore in the patch.
+    fn line_ending_notes(&self, patch: &[u8]) -> Vec<u8> {
+        let mut notes = String::new();
+        for section in sections(patch) {
+            let mut lines = section.split(|byte| *byte == b'\n');
+            let Some(path) = lines.find_map(|line| line.strip_prefix(b"+++ b/")) else {
+                continue;
+            };
+            let path = path.trim_ascii_end();
+            let inside = path.get(self.prefix.len()..).unwrap_or_default();
+            let file = self.directory.join(OsStr::from_bytes(
+                inside.strip_prefix(b"/").unwrap_or(inside),
+            ));
+            // A file that has gone since then needs no note.
+            let has_crlf = || {
+                std::fs::read(file).is_ok_and(|bytes| bytes.windows(2).any(|pair| pair == b"\r\n"))
+            };
+            if !lines.any(|line| line.ends_with(b"\r")) && has_crlf() {
+                let path = String::from_utf8_lossy(path);
+                notes += &format!(
+                    "# {path:?} had CRLF line endings in the job; git converts them to LF in this patch\n"
+                );
+            }
+        }
+        notes.into_bytes()
     }
 
     /// The files that may have changed, and whose committed content is not in the repository.
