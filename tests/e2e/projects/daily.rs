@@ -403,10 +403,50 @@ fn a_clone_with_a_new_command_records_the_value_that_it_passes() {
         .success();
     assert!(found.contains("second"), "{found}");
 
-    let said = node
-        .muster(&["clone", &first.id, "--param", "amp=false"])
-        .err;
-    assert!(said.contains("does not change --amp"), "{said}");
+    for (command, expected) in [
+        (&["sh", "t.sh"][..], "lr does not appear in the command"),
+        (&["sh", "t.sh", "--lr", "0.3"], ""),
+    ] {
+        let clone = ["clone", "second", "--name", "third", "--"];
+        let said = node.muster(&[&clone, command].concat()).err;
+        let has_warning = said.contains("the parameter lr");
+        assert!(
+            said.contains(expected) && has_warning != expected.is_empty(),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn clones_and_sweeps_turn_a_switch_on_and_off() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "printf '<%s>' \"$@\"")]);
+    let first = ran(&node, &root, "sh t.sh --use-ema --flip --lr 1", &[]);
+    let log = |id: &str| {
+        node.wait_end(id);
+        node.logs(id).trim_end().to_owned()
+    };
+
+    let off: SubmitReply = node.ask(&["clone", &first.id, "--param", "use_ema=False"]);
+    assert_eq!(log(&off.id), "<--flip><--lr><1>");
+    assert_eq!(off.warnings, [""; 0]);
+    let on: SubmitReply = node.ask(&["clone", &off.id, "--param", "use_ema=1"]);
+    assert_eq!(log(&on.id), "<--use-ema><--flip><--lr><1>");
+
+    let sweep: GroupReply = node.ask(&["clone", &first.id, "--sweep", "flip=true,false"]);
+    let logs = Vec::from_iter(sweep.experiments.iter().map(|id| log(id)));
+    assert_eq!(
+        logs,
+        ["<--use-ema><--flip><--lr><1>", "<--use-ema><--lr><1>"]
+    );
+    let found: ExperimentList = node.ask(&["ls", "--all", "--where", "params.`use-ema` != ''"]);
+    assert_eq!(found.experiments.len(), 2);
+
+    let refused = node.muster(&["clone", &off.id, "--param", "use_ema=0.99"]);
+    assert!(refused.err.contains("true or false"), "{}", refused.err);
+    let said = ran(&node, &root, "--param flip=no sh t.sh --flip", &[]).said;
+    assert!(said.contains("write {--flip} there"), "{said}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::parameters::is_name;
+use crate::switches::switch_in;
 use crate::{ExperimentSpec, parameter_places};
 
 struct Argument<'a> {
@@ -62,6 +63,10 @@ fn is_comparison(word: &str) -> bool {
             .is_some_and(|(_, rest)| rest.starts_with('='))
 }
 
+fn is_option(word: &str) -> bool {
+    word.starts_with('-') || switch_in(word).is_some()
+}
+
 fn is_path(word: &str) -> bool {
     word.contains(['.', '/'])
 }
@@ -108,11 +113,11 @@ fn value_length(option: Option<&str>, rest: &[String]) -> (usize, bool) {
         let is_named = word
             .split_once('=')
             .is_some_and(|(name, _)| is_name(name.trim_start_matches('+')) && !is_comparison(word));
-        !(word.starts_with('-') || is_positional || is_named)
+        !(is_option(word) || is_positional || is_named)
     };
     let is_text = |word: &String| {
         let is_taken = option.is_some_and(|option| takes_as_text(option, word));
-        is_value(word) || is_taken && !word.starts_with('-')
+        is_value(word) || is_taken && !is_option(word)
     };
     let count = numbers.max(usize::from(rest.first().is_some_and(is_text)));
 
@@ -120,6 +125,17 @@ fn value_length(option: Option<&str>, rest: &[String]) -> (usize, bool) {
     let may_be_list = matches!(rest, [first, second, ..]
         if numbers == 0 && is_value(first) && is_value(second) && (is_path(first) || !is_path(second)));
     (count, may_be_list)
+}
+
+/// The positions of the script's options that have no value.
+pub(crate) fn bare_options(command: &[String]) -> impl Iterator<Item = usize> {
+    let first = script_position(command).unwrap_or(0) + 1;
+    (first..command.len()).filter(|at| {
+        let name = command[*at].trim_start_matches('-');
+        command[*at].starts_with('-')
+            && is_name(name)
+            && value_length(Some(name), &command[at + 1..]).0 == 0
+    })
 }
 
 /// What follows the script or module, because the options of an interpreter or launcher come before it.
@@ -191,7 +207,7 @@ fn is_label(name: &str) -> bool {
     name == "name" || parts().all(is_known) && parts().any(|part| is_in(labels, part))
 }
 
-fn is_same_name(one: &str, other: &str) -> bool {
+pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
     one.replace('-', "_") == other.replace('-', "_")
 }
 
@@ -253,7 +269,7 @@ impl ExperimentSpec {
         let mut texts = texts
             .chain(&self.outputs.paths)
             .chain([&self.policy.checkpoint_directory]);
-        texts.any(|text| parameter_places(text).contains(&name))
+        texts.any(|text| parameter_places(text).contains(&name)) || self.has_switch(name)
     }
 
     /// The value of the argument that has this name.
@@ -266,7 +282,7 @@ impl ExperimentSpec {
     }
 
     /// Makes the argument of this name take the parameter's value, unless a placeholder passes it otherwise than in the name of the
-    /// run or its outputs. A `value` of several numbers becomes several words. Returns whether there is such an argument.
+    /// run or its outputs. A `value` of several numbers becomes several words, unless the argument had several in one. Returns whether there is such an argument.
     pub fn bind_argument(&mut self, name: &str, value: Option<&str>) -> bool {
         let all = arguments(&self.command);
         let is_in_label = |at: usize| {
@@ -287,8 +303,9 @@ impl ExperimentSpec {
                 .split_whitespace()
                 .map(str::to_owned),
         );
+        let is_own_word = start == 0 && !self.command[words.start].contains(' ');
         let new =
-            match start == 0 && numbers.len() > 1 && numbers.iter().all(|word| is_number(word)) {
+            match is_own_word && numbers.len() > 1 && numbers.iter().all(|word| is_number(word)) {
                 true => numbers,
                 false => vec![format!("{}{{{name}}}", &self.command[words.start][..start])],
             };
@@ -413,5 +430,13 @@ mod tests {
         );
         assert_eq!(spec.arguments(), []);
         assert!(!spec.bind_argument("other", None));
+    }
+
+    #[test]
+    fn numbers_that_were_one_word_stay_one_word() {
+        let mut spec = spec("a.py --layers");
+        spec.command.push("64 32".to_owned());
+        spec.bind_argument("layers", Some("128 64"));
+        assert_eq!(spec.command, ["a.py", "--layers", "{layers}"]);
     }
 }

@@ -207,10 +207,11 @@ impl ExperimentSpec {
     /// The command as it is run: parameters in their places.
     #[must_use]
     pub fn filled_command(&self) -> Vec<String> {
-        let words = self.command.iter();
-        words
-            .map(|word| fill_parameters(word, &self.parameters))
-            .collect()
+        let fill = |word: &String| match self.filled_switch(word) {
+            Some((option, is_on)) => is_on.then(|| option.to_owned()),
+            None => Some(fill_parameters(word, &self.parameters)),
+        };
+        self.command.iter().filter_map(fill).collect()
     }
 
     /// The variables that its command gets: one for each parameter, then its own with parameters in their places.

@@ -35,6 +35,7 @@ mod secret;
 mod session;
 mod source_tree;
 mod stop_rule;
+mod switches;
 mod time;
 
 pub use author::{Author, AuthorProof, Role};
@@ -99,4 +100,5 @@ pub use source_tree::{
     TreeEntryKind, TreePathError, link_stays_inside, validate_tree_path,
 };
 pub use stop_rule::{Comparison, StopRule, StopRuleError};
+pub use switches::switch_state;
 pub use time::{DurationMs, ParseDurationError, Timestamp, parse_duration};

@@ -28,14 +28,21 @@ pub(super) fn is_read_from(task: Option<&Entity>, name: &str) -> bool {
     task.is_some_and(|task| task.parameters.contains_key(name) || name.starts_with("Hydra/"))
 }
 
+/// Whether the command, rather than only a variable, gives the job this parameter.
+pub(super) fn is_passed(spec: &ExperimentSpec, name: &str) -> bool {
+    spec.has_placeholder(name) || spec.argument(name).is_some()
+}
+
 /// `batch_size` changes the original's `batch-size`, and takes that spelling so that filters and tables match the two.
 pub(super) fn respell(name: &mut String, original: &ExperimentSpec) {
+    let switch = original.fixed_switch(name);
     let mut known = original
         .parameters_and_arguments()
         .into_iter()
-        .map(|(known, _)| known);
+        .map(|(known, _)| known)
+        .chain(switch.map(|option| option.trim_start_matches('-').to_owned()));
     if let Some(known) = known.find(|known| known.replace('-', "_") == name.replace('-', "_"))
-        && !original.has_placeholder(name)
+        && (!original.has_placeholder(name) || original.has_switch(name))
     {
         *name = known;
     }
@@ -237,13 +244,14 @@ impl Handle {
                 }
             }
             spec.bind_argument(name, Some(value));
+            self.bind_switch(&mut spec, name, [value]);
         }
         // A new command may pass another value than the original's parameter had.
         for at in 0..spec.parameters.len() {
             let name = &spec.parameters[at].0;
             let is_inherited = changed.iter().all(|(other, _)| other != name);
             if is_inherited
-                && original.spec.has_placeholder(name)
+                && is_passed(&original.spec, name)
                 && !spec.has_placeholder(name)
                 && let Some(value) = spec.argument(name)
             {
@@ -261,6 +269,20 @@ impl Handle {
             spec.prefer_nodes = preferred;
         }
         Ok(spec)
+    }
+
+    /// Lets a parameter whose `values` are all booleans turn the switch of its name on and off.
+    pub(super) fn bind_switch<'a>(
+        &self,
+        spec: &mut ExperimentSpec,
+        name: &str,
+        values: impl IntoIterator<Item = &'a String>,
+    ) {
+        // Nodes of earlier releases would pass the placeholder to the program.
+        let mut values = values.into_iter();
+        if self.data_level() >= 9 && values.all(|value| types::switch_state(value).is_some()) {
+            spec.bind_switch(name);
+        }
     }
 
     /// The ClearML task from which the script of `id` reads its parameters, if there is one.

@@ -3,7 +3,7 @@
 use ::tracking::{Entity, Part};
 use types::ExperimentSpec;
 
-use super::again::is_read_from;
+use super::again::{is_passed, is_read_from};
 use super::places::{surprises, useless_parameters};
 use crate::error::ServiceError;
 use crate::handle::Handle;
@@ -33,12 +33,12 @@ impl Handle {
     ) -> Result<Vec<String>, ServiceError> {
         let task = self.parameter_source(id).await?;
         let is_known = |name: &str| {
-            // A new command may have dropped the placeholder through which the script got it.
+            // A new command may have dropped the argument through which the script got it.
             original
                 .parameters
                 .iter()
                 .any(|pair| pair.0 == name && clone.parameters.contains(pair))
-                && !original.has_placeholder(name)
+                && !is_passed(original, name)
                 || is_read_from(task.as_ref(), name)
         };
         let mut warnings = surprises(clone);

@@ -187,6 +187,9 @@ impl Handle {
         let fail_if_impossible = request.experiment.fail_if_impossible;
         let (mut spec, learned, lost_pins) =
             Box::pin(self.common_spec(request, &mut chosen.names)).await?;
+        for (at, name) in chosen.names.iter().enumerate() {
+            self.bind_switch(&mut spec, name, chosen.rows.iter().map(|row| &row[at]));
+        }
         for row in &chosen.rows {
             check_filled_paths(&spec, chosen.names.iter().cloned().zip(row.iter().cloned()))?;
         }

@@ -1,6 +1,6 @@
 //! Places of parameters in a command: what a person may have mistyped.
 
-use types::{ExperimentSpec, parameter_places, parameter_variable};
+use types::{ExperimentSpec, parameter_places, parameter_variable, switch_state};
 
 /// Most that is said at once: a program that is full of braces needs no page of warnings.
 const MAX_WARNINGS: usize = 3;
@@ -12,6 +12,8 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
     for (name, value) in &spec.parameters {
         let is_fixed =
             |other: &String| other != value && !parameter_places(other).contains(&name.as_str());
+        let switch = (spec.fixed_switch(name)).filter(|_| switch_state(value) == Some(false));
+        warnings.extend(switch.map(|option| format!("the parameter {name} is {value}, but the command passes {option}: write {{{option}}} there")));
         // A sweep's parameter has no value yet.
         let value = if value.is_empty() { "varied" } else { value };
         let other = spec.argument(name).filter(is_fixed);
@@ -22,6 +24,7 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         format!("the command gives {name} several times, and its parameter is only the one with the value {value}")
     }));
     warnings.extend(argument_file_warning(spec));
+    warnings.extend(replaced_variable_warning(spec));
     let paths = spec
         .outputs
         .paths
@@ -53,6 +56,37 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         record it. Leave the variable out, and choose with --gpus and --gpu-model".to_owned()
     }));
     warnings
+}
+
+/// A warning if `env`, or a shell's inline code, gives a variable of the job another value.
+fn replaced_variable_warning(spec: &ExperimentSpec) -> Option<String> {
+    let after_env = spec
+        .command
+        .iter()
+        .skip_while(|word| word.rsplit('/').next() != Some("env"));
+    let of_env = after_env
+        .skip(1)
+        .take_while(|word| word.contains('=') || word.starts_with('-'));
+    let scripts = spec
+        .command
+        .windows(3)
+        .filter(|words| words[0].ends_with("sh") && words[1].ends_with('c'));
+    let of_shell = scripts
+        .flat_map(|words| words[2].split([';', '&', '|', '\n']))
+        .flat_map(|command| {
+            let words = command.split_whitespace();
+            words.take_while(|word| word.contains('=') || ["env", "export"].contains(word))
+        });
+    let words = of_env.map(String::as_str).chain(of_shell);
+    let (name, value) = words
+        .filter_map(|word| word.split_once('='))
+        .find(|(name, value)| {
+            let mut variables = spec.variables.iter();
+            !value.contains('$') && variables.any(|(known, given)| known == name && given != value)
+        })?;
+    Some(format!(
+        "the command sets {name}={value}, so the job does not use the recorded value of that variable; change it in the command"
+    ))
 }
 
 /// argparse reads more arguments from `@FILE`, and the last value of an option counts.
@@ -121,11 +155,6 @@ pub(crate) fn useless_parameters(
                 "the parameter {name} does not change {option}, which may be a switch or take a list: give the whole command. It is passed only as the variable {variable}"
             );
         }
-        if clone.variables.iter().any(|(known, _)| known == name) {
-            return format!(
-                "the parameter {name} does not change the variable {name}: use `--env {name}={{{name}}}`. It is passed only as the variable {variable}"
-            );
-        }
         if clone
             .command
             .iter()
@@ -133,6 +162,11 @@ pub(crate) fn useless_parameters(
         {
             return format!(
                 "the parameter {name} does not change the word {name} of the command: give the command with `{{{name}}}` in place of its value. It is passed only as the variable {variable}"
+            );
+        }
+        if clone.variables.iter().any(|(known, _)| known == name) {
+            return format!(
+                "the parameter {name} does not change the variable {name}: use `--env {name}={{{name}}}`. It is passed only as the variable {variable}"
             );
         }
         if matches!(&clone.command[..], [_, option, _, file, ..] if option == "-c" && file.ends_with(".ipynb"))

@@ -117,6 +117,13 @@ pub(crate) fn check_filled_paths(
 ) -> Result<(), ServiceError> {
     let mut filled = spec.clone();
     filled.parameters.extend(varied);
+    for (name, value) in &filled.parameters {
+        if filled.has_switch(name) && types::switch_state(value).is_none() {
+            return Err(invalid(&format!(
+                "the parameter {name} turns an option on and off, so it must be true or false, not {value:?}"
+            )));
+        }
+    }
     filled.fill_paths();
     check_checkpoint_directory(&filled.policy.checkpoint_directory)?;
     checkpoint_directory_of(&filled.policy.checkpoint_directory)?;
