@@ -12,6 +12,7 @@ mod listings;
 mod lookups;
 mod places;
 mod resuming;
+mod shadowing;
 mod shell_settings;
 mod slurm;
 mod wildcards;

@@ -201,16 +201,11 @@ print("USE_EMA" in os.environ, os.environ.get(
         "--include checkpoints",
         "--include d.cfg --include labels.cfg --include ../first --include ../second",
         "--env FOLD --env PYTHONHASHSEED --env USE_EMA",
-        "--include ../fork --env PYTHONPATH=../fork",
+        "not have: add `--include ../fork`",
     ] {
         assert!(said.contains(options), "{said}");
     }
-    let job = ran(
-        &node,
-        &root,
-        "--include ../fork --env PYTHONPATH=../fork python3 train.py",
-        &shell,
-    );
+    let job = ran(&node, &root, "--include ../fork python3 train.py", &shell);
     assert!(
         !job.said.contains("imports tool") && job.log.contains("False 0"),
         "{}",

@@ -274,3 +274,28 @@ fn settings_of_make_bash_and_the_locale_are_passed_or_named() {
     let job = ran(&node, &root, "bash t.sh", &[("LC_ALL", "POSIX")]);
     assert_eq!(job.log, "POSIX\n");
 }
+
+#[test]
+fn empty_variables_and_settings_with_the_name_of_a_system_variable_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let awk = r#"os.system("awk 'BEGIN { print ENVIRON[\"FOLD\"] }'")"#;
+    for (code, name, value, is_named) in [
+        ("'DEBUG' in os.environ", "DEBUG", "", true),
+        ("os.getenv('LANG', 'en')", "LANG", "de", true),
+        ("os.getenv('LANG', 'en')", "LANG", "de_DE.UTF-8", false),
+        ("os.getenv('TEMP', 1)", "TEMP", "0.7", true),
+        ("os.getenv('TEMP', 1)", "TEMP", "/tmp", false),
+        ("os.getenv(args.variable)", "MY_SPLIT", "3", true),
+        (awk, "FOLD", "2", true),
+    ] {
+        let root = checkout(&lab, &[("t.py", code)]);
+        let line = "true t.py --variable=MY_SPLIT";
+        let said = ran(&node, &root, line, &[(name, value)]).said;
+        let option = format!("--env {name}");
+        assert_eq!(said.contains(&option), is_named, "{name}={value}: {said}");
+    }
+    let root = checkout(&lab, &[("t.sh", "echo ${DEBUG+set}")]);
+    let job = ran(&node, &root, "--env DEBUG sh t.sh", &[("DEBUG", "")]);
+    assert_eq!(job.log, "set\n");
+}

@@ -131,3 +131,56 @@ fn ignored_files_that_a_listing_of_a_computed_directory_may_find_are_named() {
         std::fs::remove_dir_all(root).unwrap();
     }
 }
+
+#[test]
+fn a_pattern_with_computed_parts_names_its_ignored_matches() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let (model, site) = ("`--include gru_5.pt`", "`--include site1/a.csv`");
+    for (script, text, words, expected) in [
+        ("t.py", "glob.glob(f'{name}_*.pt')", "", model),
+        ("t.py", "pattern = f'gru_{k}*.pt'\nglob(pattern)", "", model),
+        ("t.py", "glob('%s_*.pt' % name)", "", model),
+        ("t.py", "glob('{}_*.pt'.format(name))", "", model),
+        ("t.py", "glob(name + '_*.pt')", "", model),
+        ("t.py", "glob(f'*.{args.ext}')", " --ext pt", model),
+        ("t.py", "ext = '.pt'\nglob('*' + ext)", "", model),
+        ("t.py", "Path().glob(name + '*')", " gru", model),
+        ("t.py", "glob(argv[1] + '*/*.csv')", " site", site),
+        ("t.py", "glob(join(os.getcwd(), '*.pt'))", "", model),
+        ("t.py", "glob(dirname(__file__) + '/*.pt')", "", model),
+        (
+            "t.py",
+            "[f for f in os.listdir('.') if f.startswith(name)]",
+            " --name=gru",
+            model,
+        ),
+        ("t.sh", "ls $1_*.pt", "", model),
+        ("t.sh", "ls \"${MODEL}\"_*.pt", "", model),
+        // These are patterns for other directories, or no inputs.
+        ("t.py", "glob(folder + '*.pt')", "", ""),
+        ("t.py", "glob(folder + '*')", "", ""),
+        ("t.py", "glob(join(folder, f'{name}_*.pt'))", "", ""),
+        ("t.py", "glob('ck/' + name + '_*.pt')", "", ""),
+        ("t.py", "map(os.remove, glob(f'{name}_*.pt'))", "", ""),
+        ("t.py", "print(f'{name}_*.pt')", "", ""),
+        ("t.sh", "rm $1_*.pt", "", ""),
+    ] {
+        let files = [
+            (".gitignore", "*.pt\nsite*/\n"),
+            ("gru_5.pt", "1"),
+            ("site1/a.csv", "1"),
+            (script, text),
+        ];
+        let line = format!("true {script}{words}");
+        let said = ran(&node, &checkout(&lab, &files), &line, &[]).said;
+        assert!(
+            said.contains(expected) && said.contains("--include") != expected.is_empty(),
+            "{text}: {said}"
+        );
+    }
+
+    let root = checkout(&lab, &[("t.py", "glob(os.environ['FILES'])")]);
+    let said = ran(&node, &root, "--env FILES=gru_*.pt true t.py", &[]).said;
+    assert!(said.contains(model), "{said}");
+}

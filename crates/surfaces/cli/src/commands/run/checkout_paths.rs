@@ -217,7 +217,7 @@ fn search_path_warning(
         let mut entries = directory.read_dir().into_iter().flatten().flatten();
         let is_installed = entries.any(|entry| entry.file_name().as_encoded_bytes().ends_with(b"-info"));
         let path = relative(start, &directory);
-        (!is_installed).then(|| format!("the code imports {module} from {path}, which the job will not have: add `--include {0} --env PYTHONPATH={0}`", quoted(&path)))
+        (!is_installed).then(|| format!("the code imports {module} from {path}, which the job will not have: add `--include {}`", quoted(&path)))
     })
 }
 

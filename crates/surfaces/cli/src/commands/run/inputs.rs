@@ -32,6 +32,7 @@ mod settings;
 mod shell;
 mod sidecars;
 mod source;
+mod templates;
 mod temporary;
 mod upward;
 mod variables;
@@ -92,6 +93,7 @@ struct Scan<'a> {
     /// Shell variables that hold a directory.
     shell_directories: BTreeMap<String, PathBuf>,
     output_directories: OutputDirectories,
+    templates: templates::Templates,
     /// The files to read, in order.
     files: Vec<PathBuf>,
     read: BTreeSet<PathBuf>,
@@ -157,6 +159,8 @@ pub(super) fn named_by(
     if !scan.anchors.is_empty() || scan.places.len() > 1 {
         scan.all_files();
     }
+    let replaced = scan.replaced_variable_warning(request);
+    scan.add_matches_of_templates(request);
     scan.add_earlier_models(&request.command);
     scan.add_variables_of_unnamed_code(&request.command);
     scan.add_variables_of_other_languages();
@@ -190,7 +194,7 @@ pub(super) fn named_by(
             .then(|| "PYTHONPATH".to_owned()),
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
-    warnings.extend(dotenv_warning(code, ""));
+    warnings.extend(replaced.into_iter().chain(dotenv_warning(code, "")));
     warnings.extend(scan.other_warnings(request));
     let output_directories = std::mem::take(&mut scan.output_directories).needed();
     Named {
@@ -220,6 +224,7 @@ impl<'a> Scan<'a> {
             anchors: BTreeMap::new(),
             shell_directories: BTreeMap::new(),
             output_directories: OutputDirectories::default(),
+            templates: templates::Templates::default(),
             files: Vec::new(),
             read: BTreeSet::new(),
             read_by_libraries: BTreeSet::new(),
@@ -275,6 +280,7 @@ impl<'a> Scan<'a> {
             let path = normalized(&self.start.join(shell::without_variable(entry)));
             if self.is_available(&path) {
                 self.add_place(&path);
+                self.follow_files_in(&path, "sitecustomize");
             } else if path.starts_with(&self.code.root) {
                 self.path(&self.start.clone(), &relative(&self.start, &path), "");
             }

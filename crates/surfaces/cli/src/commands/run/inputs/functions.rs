@@ -9,7 +9,7 @@ use super::variables::exported;
 const WRAPPERS: [&str; 2] = ["which", "scl"];
 
 /// The first word of each command.
-fn called(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn called(text: &str) -> impl Iterator<Item = &str> {
     let lines = text
         .lines()
         .filter(|line| !line.trim_start().starts_with('#'));

@@ -8,6 +8,7 @@ use formats::path_pattern::PathPattern;
 
 use super::lines::has_output_word;
 use super::source::{extension, source_of};
+use super::templates::COMPUTED;
 use super::{MAX_FILES, Scan};
 use crate::commands::run::included::{normalized, relative};
 
@@ -149,6 +150,16 @@ pub(super) fn patterns_of_filter(line: &str) -> Vec<String> {
     patterns.collect()
 }
 
+/// The template for the names that a condition selects by a computed start or end.
+fn template_of_filter(line: &str) -> Option<String> {
+    let is_computed = |call: &str| {
+        let argument = line.split_once(call).map(|(_, rest)| rest);
+        !line.contains("not ") && argument.is_some_and(|rest| !rest.starts_with(['\'', '(']))
+    };
+    let by_start = is_computed(".startswith(").then(|| format!("{COMPUTED}*"));
+    by_start.or_else(|| is_computed(".endswith(").then(|| format!("*{COMPUTED}")))
+}
+
 /// The glob for a file name with placeholders, such as `w{fold}.csv` or `w%d.csv`.
 fn pattern_of_template(name: &str) -> Option<String> {
     let start = &name[..name.find(['{', '%'])?];
@@ -159,15 +170,12 @@ fn pattern_of_template(name: &str) -> Option<String> {
     end.contains('.').then(|| format!("{start}*{end}"))
 }
 
-/// The glob for an f-string that is itself a pattern. `None` if it names no directory, since `{root}/*.png` could be anywhere.
-fn with_wildcards(template: &str) -> Option<String> {
-    let fixed = template
-        .split('{')
-        .map(|piece| piece.split_once('}').map_or(piece, |(_, rest)| rest));
-    let pattern = Vec::from_iter(fixed).join("*");
-    let (directories, _) = pattern.rsplit_once('/')?;
-    let is_specific = directories.contains(char::is_alphanumeric);
-    is_specific.then_some(pattern)
+pub(super) fn deletes(line: &str) -> bool {
+    ["remove", "unlink", "rmtree"].iter().any(|call| {
+        [format!("{call}("), format!(".{call},")]
+            .iter()
+            .any(|form| line.contains(form))
+    })
 }
 
 impl Scan<'_> {
@@ -175,6 +183,11 @@ impl Scan<'_> {
     pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
         let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
+        self.glob_in(&base, directory, below);
+    }
+
+    /// The same for a pattern that starts in `base`.
+    pub(super) fn glob_in(&mut self, base: &Path, directory: &Path, below: &str) {
         let parts = Vec::from_iter(
             below
                 .trim_end_matches('/')
@@ -187,8 +200,8 @@ impl Scan<'_> {
             return;
         }
         let mut budget = MAX_GLOB_ENTRIES;
-        let found = matches(&base, &parts, &mut budget).into_iter();
-        let found = found.filter(|path| !pattern.ends_with('/') || path.is_dir());
+        let found = matches(base, &parts, &mut budget).into_iter();
+        let found = found.filter(|path| !below.ends_with('/') || path.is_dir());
         let (submitted, mut found): (Vec<_>, Vec<_>) =
             found.partition(|path| self.is_submitted(path));
         if below.contains(char::is_alphanumeric) {
@@ -263,8 +276,13 @@ impl Scan<'_> {
                     .lines()
                     .take(FILTER_LINES)
                     .filter(|line| is_filter(line));
-                for name in filters.flat_map(patterns_of_filter) {
-                    self.glob(directory, &format!("{above}{name}"));
+                for line in filters {
+                    for name in patterns_of_filter(line) {
+                        self.glob(directory, &format!("{above}{name}"));
+                    }
+                    if let Some(template) = template_of_filter(line) {
+                        self.see_template(None, above, &template);
+                    }
                 }
             }
         }
@@ -334,17 +352,12 @@ impl Scan<'_> {
         before: &str,
         literal: &str,
     ) {
-        let deletes = || {
-            ["remove(", "unlink(", "rmtree("]
-                .iter()
-                .any(|call| line.contains(call))
-        };
         // Before a bare pattern, a variable such as `save_dir` tells which directory it is for.
         let is_of_outputs = || {
             !literal.contains('/')
                 && has_output_word(before.rsplit(['=', ' ']).next().unwrap_or_default())
         };
-        if before.ends_with("glob(") && !deletes() && !is_of_outputs() {
+        if before.ends_with("glob(") && !deletes(line) && !is_of_outputs() {
             // The directory in a variable is unknown, and a search of the whole checkout would find too much.
             let is_known = [
                 "glob.glob(",
@@ -369,13 +382,6 @@ impl Scan<'_> {
             if is_known || !is_method || literal.contains(char::is_alphanumeric) {
                 self.glob(directory, &format!("{up}{pattern}"));
             }
-        }
-        if before.ends_with("glob(f")
-            && !deletes()
-            && !has_output_word(literal)
-            && let Some(pattern) = with_wildcards(literal)
-        {
-            self.glob(directory, &pattern);
         }
         // The node cannot notice a missing database, which SQLite creates, nor one of many similar files.
         let database = literal

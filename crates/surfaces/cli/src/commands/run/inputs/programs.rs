@@ -1,4 +1,4 @@
-//! Optional programs that the code finds on the user's `PATH`, and the settings of git. A job that lacks a required program fails by itself.
+//! Programs on the user's `PATH` that a job would silently do without or replace, and the settings of git.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 
 use super::Scan;
+use super::functions::called;
 use super::source::source_of;
 
 /// What precedes the name of a program whose existence the code tests.
@@ -45,6 +46,45 @@ fn own_directory_of(program: &str) -> Option<PathBuf> {
     (!is_of_system && !directory.with_file_name("pyvenv.cfg").exists()).then_some(directory)
 }
 
+/// The programs that a script of this kind starts by name.
+fn started_programs<'a>(kind: &str, text: &'a str) -> Vec<&'a str> {
+    const CALLS: [&str; 5] = [
+        "subprocess.",
+        "os.system(",
+        "popen(",
+        "Popen(",
+        "check_output(",
+    ];
+    if kind != "py" {
+        return Vec::from_iter(called(text));
+    }
+    let lines = text
+        .lines()
+        .filter(|line| CALLS.iter().any(|call| line.contains(call)));
+    let commands = lines.filter_map(|line| line.split(['"', '\'']).nth(1));
+    Vec::from_iter(commands.flat_map(called))
+}
+
+/// Whether the user's own program in `directory` hides one of the system. Package managers install the same tools, so theirs do not count.
+fn hides_system_program(directory: &Path, program: &str, checkout: &Path) -> bool {
+    let home = std::env::var_os("HOME").map(PathBuf::from);
+    let mut own_places = home.as_deref().into_iter().chain(checkout.parent());
+    let is_own = directory.is_relative() || own_places.any(|place| directory.starts_with(place));
+    let is_managed = directory.with_file_name("conda-meta").exists()
+        || ["brew", "nix", "shims"]
+            .iter()
+            .any(|word| directory.to_string_lossy().contains(word));
+    let real = |directory: &Path| directory.join(program).canonicalize().into_iter().next();
+    let mut of_system = SYSTEM_DIRECTORIES
+        .iter()
+        .filter_map(|system| real(Path::new(system)));
+    is_own
+        && !is_managed
+        && of_system
+            .next()
+            .is_some_and(|other| Some(other) != real(directory))
+}
+
 /// Whether a line runs `git config` with one name and no value.
 fn reads_git_setting(line: &str) -> bool {
     let words = line.split(|letter: char| letter.is_whitespace() || "\"',[(`".contains(letter));
@@ -77,14 +117,25 @@ impl Scan<'_> {
         if request.variables.iter().any(|(name, _)| name == "PATH") {
             return None;
         }
-        let texts = self.files.iter().map(|file| source_of(file).1);
-        let texts = Vec::from_iter(texts.chain([request.command.join(" ")]));
-        let names = BTreeSet::from_iter(texts.iter().flat_map(|text| tested_programs(text)));
-        let own = Vec::from_iter(
-            names
-                .into_iter()
-                .filter_map(|name| Some(own_directory_of(name)?.join(name).display().to_string())),
-        );
+        let sources = self.files.iter().map(|file| source_of(file));
+        let sources = Vec::from_iter(sources.chain([("sh", request.command.join(" "))]));
+        let tested = sources.iter().flat_map(|(_, text)| tested_programs(text));
+        let tested = tested.filter_map(|name| Some(own_directory_of(name)?.join(name)));
+
+        let scripts = sources
+            .iter()
+            .filter(|(kind, _)| !formats::settings::is_settings(&format!("a.{kind}")));
+        let started =
+            BTreeSet::from_iter(scripts.flat_map(|(kind, text)| started_programs(kind, text)));
+        let by_name = started.into_iter().filter(|name| {
+            !name.contains('/') && !name.starts_with("python") && !PROVIDED.contains(name)
+        });
+        let hiding = by_name.filter_map(|name| {
+            let directory = own_directory_of(name)?;
+            hides_system_program(&directory, name, &self.code.root).then(|| directory.join(name))
+        });
+        let own = BTreeSet::from_iter(tested.chain(hiding));
+        let own = Vec::from_iter(own.iter().map(|path| path.display().to_string()));
         (!own.is_empty()).then(|| {
             format!(
                 "the code looks for {}, but a job has the PATH of its node; if the node has the same directories, add `--env PATH`",

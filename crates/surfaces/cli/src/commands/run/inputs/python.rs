@@ -146,17 +146,21 @@ impl Scan<'_> {
         }
     }
 
-    fn follow_files_in(&mut self, base: &Path, module: &str) {
+    pub(super) fn follow_files_in(&mut self, base: &Path, module: &str) {
         let file = base.join(format!("{module}.py"));
         let exists = !module.is_empty() && file.is_file();
         if exists && !self.is_submitted(&file) {
             self.read.insert(file.clone());
         }
         self.follow(&file);
-        if !exists && !module.is_empty() {
-            self.add_compiled_module(&file);
-        }
         let own = base.join(module);
+        if !module.is_empty() {
+            self.add_compiled_module(&file);
+            // Python prefers a package to a module of the same name, and to an installed one.
+            if own.join("__init__.py").is_file() && !self.is_available(&own) {
+                self.read.insert(own.clone());
+            }
+        }
         self.follow(&own.join("__init__.py"));
         self.follow(&own.join("__main__.py"));
         // Importing it runs the packages above it.
@@ -165,14 +169,14 @@ impl Scan<'_> {
         }
     }
 
-    /// Notes an ignored extension or bytecode file that stands for a missing `source`, such as `fast.cpython-311-x86_64-linux-gnu.so`.
+    /// Notes an ignored file that Python loads in place of `source`: an extension such as `fast.abi3.so`, or else bytecode.
     fn add_compiled_module(&mut self, source: &Path) {
         let (Some(directory), Some(stem)) = (source.parent(), source.file_stem()) else {
             return;
         };
         let is_module = |path: &PathBuf| {
-            ["so", "pyc"].contains(&super::source::extension(path))
-                && path.file_prefix() == Some(stem)
+            let kind = super::source::extension(path);
+            path.file_prefix() == Some(stem) && (kind == "so" || kind == "pyc" && !source.exists())
         };
         // A project's own package is compiled again on the node.
         let is_built = ["setup.py", "meson.build"]
@@ -276,6 +280,8 @@ impl Scan<'_> {
         for path in joined_paths(line, up.as_deref().unwrap_or_default(), &parts) {
             self.path(&base, &path, line);
         }
+        let root = up.as_ref().map(|up| normalized(&base.join(up)));
+        self.see_python_templates(root.as_deref(), line, &parts);
         // In `'data/train' + suffix`, only the directory is known.
         for pair in parts[1..].chunks_exact(2) {
             if pair[1].trim_start().starts_with('+') && pair[0].contains('/') {
@@ -292,9 +298,8 @@ impl Scan<'_> {
                 self.path(&base, &format!("{up}{rest}"), line);
             }
             // An earlier literal may lead further, as in `(ROOT / "data").glob("*")`.
-            let root = up.as_ref().filter(|_| line.starts_with(before));
-            let root = root.map(|up| normalized(&base.join(up)));
-            self.add_matches(directory, root.as_deref(), line, before, literal);
+            let root = root.as_deref().filter(|_| line.starts_with(before));
+            self.add_matches(directory, root, line, before, literal);
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
             }

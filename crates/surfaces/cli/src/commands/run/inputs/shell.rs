@@ -247,6 +247,7 @@ impl Scan<'_> {
         if word.contains('*') && !has_output_word(before) && !["rm", "-f", "-rf"].contains(&before)
         {
             self.glob(&start, word);
+            self.see_shell_template(word);
         }
     }
 

@@ -2,13 +2,17 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use api::SubmitRequest;
+
 use super::credentials::is_credential;
 use super::lines::identifier;
 use super::source::source_of;
 use super::{MAX_FILE_BYTES, Scan};
 
-/// What precedes the name of a variable that Python or Hydra reads.
-const READERS: [&str; 6] = [
+/// What precedes the name of a variable that Python, Hydra, or awk or Perl in a string reads.
+const READERS: [&str; 8] = [
+    "ENVIRON[",
+    "$ENV{",
     "environ.get(",
     "environ.setdefault(",
     "environ.pop(",
@@ -132,7 +136,7 @@ impl Scan<'_> {
     pub(super) fn add_variables_in(&mut self, line: &str) {
         for reader in READERS {
             for (at, _) in line.match_indices(reader) {
-                let rest = line[at + reader.len()..].trim_start_matches(['"', '\'']);
+                let rest = line[at + reader.len()..].trim_start_matches(['"', '\'', '\\']);
                 let name = identifier(rest);
                 let is_assigned = rest[name.len()..]
                     .trim_start_matches(['"', '\'', ']', ' '])
@@ -168,6 +172,7 @@ impl Scan<'_> {
             let templates = Vec::from_iter(self.texts.iter().map(|file| source_of(file)));
             let is_word = |name: &String| {
                 words.contains(name.as_str())
+                    || (command.iter().flat_map(|word| identifiers(word))).any(|word| word == name)
                     || templates.iter().any(|(_, text)| is_mentioned(name, text))
             };
             self.variables.extend(exported().filter(is_word));
@@ -204,6 +209,22 @@ impl Scan<'_> {
         );
         self.variables
             .extend(names_of_runtime(&(&self.imported - &own)));
+    }
+
+    /// A warning if the code sets a variable that an option gives, without reading it first.
+    pub(super) fn replaced_variable_warning(&self, request: &SubmitRequest) -> Option<String> {
+        let (name, _) = request.variables.iter().find(|(name, value)| {
+            // A direct run from this shell would lose the value too.
+            let is_of_shell = std::env::var(name).is_ok_and(|own| own == *value);
+            let is_automatic = name == "PYTHONPATH" || name.starts_with("SLURM_");
+            self.assigned.contains(name)
+                && !self.variables.contains(name)
+                && !is_of_shell
+                && !is_automatic
+        })?;
+        Some(format!(
+            "the code sets {name} itself, so the recorded value may not be what the job uses"
+        ))
     }
 
     /// Notes the variables through which make and bash take settings.
@@ -399,12 +420,22 @@ fn settings_fields(text: &str) -> Vec<&str> {
 
 /// Whether the submitter's shell has a variable, and no node provides it.
 pub(super) fn is_only_in_shell(name: &str) -> bool {
+    let Some(value) = std::env::var_os(name) else {
+        return false;
+    };
+    // Scripts also use these names for a language and a temperature.
+    let value = value.to_string_lossy();
+    let is_setting = match name {
+        "LANG" => (2..=3).contains(&value.len()),
+        "TEMP" | "TMP" => value.parse::<f64>().is_ok(),
+        _ => false,
+    };
     let is_provided = PROVIDED.split_ascii_whitespace().any(|known| known == name)
         || name.to_ascii_lowercase().ends_with("_proxy")
         || PROVIDED_PREFIXES.iter().any(|prefix| {
             name.starts_with(prefix) && !["SLURM_ARRAY_TASK_ID", "BASH_ENV"].contains(&name)
         });
-    !is_provided && std::env::var_os(name).is_some_and(|value| !value.is_empty())
+    !is_provided || is_setting
 }
 
 pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
