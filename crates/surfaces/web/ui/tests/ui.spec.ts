@@ -290,6 +290,7 @@ test("a chart names its last value also if that is NaN or nearly whole", async (
   await node.ended(id);
   await open(page, `/experiments/${id}`);
   await expect(page.locator("figcaption", { hasText: "loss" })).toContainText("NaN");
+  await expect(page.getByRole("img", { name: "loss by step, NaN at 2" })).toBeVisible();
   await expect(page.locator("figcaption", { hasText: "dice" })).toContainText("0.99996");
   await expect(page.getByText("Check these results")).toHaveCount(0);
 });

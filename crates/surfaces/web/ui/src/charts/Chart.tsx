@@ -3,12 +3,7 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { duration, number } from "../format";
 import { useTheme } from "../shell/theme";
-import type { Axis, Line, Range } from "./series";
-
-export interface Marker {
-  x: number;
-  label: string;
-}
+import type { Axis, Line, Marker, Range } from "./series";
 
 interface Props {
   title: string;
@@ -93,6 +88,10 @@ function drawMarkers(plot: uPlot, markers: Marker[], stroke: string): void {
   ctx.restore();
 }
 
+function markersOf({ markers = [], lines }: Props): Marker[] {
+  return [...markers, ...lines.flatMap((line) => line.gaps ?? [])].sort((one, other) => one.x - other.x);
+}
+
 /** The value under the cursor, of the line that is nearest to it. */
 function reading(plot: uPlot, { lines, axis, unit }: Props): string {
   const { idx, top = 0 } = plot.cursor;
@@ -163,7 +162,7 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
     ],
     bands: banded ? [{ series: [3, 2], fill: `${banded.color}30` }] : [],
     hooks: {
-      draw: [(plot) => drawMarkers(plot, current().markers ?? [], text)],
+      draw: [(plot) => drawMarkers(plot, markersOf(current()), text)],
       setCursor: [(plot) => show(reading(plot, current()))],
       setSelect: [
         (plot) => {
@@ -207,6 +206,7 @@ export function Chart(props: Props): ReactNode {
 
   const [only, ...others] = props.lines;
   const last = others.length === 0 ? (only?.last ?? only?.y.findLast((y) => y !== null)) : undefined;
+  const [gap] = props.lines.flatMap((line) => line.gaps ?? []);
   return (
     <figure className="card chart">
       <figcaption>
@@ -226,7 +226,7 @@ export function Chart(props: Props): ReactNode {
       <div
         ref={element}
         role="img"
-        aria-label={`${props.title} by ${props.axis}`}
+        aria-label={`${props.title} by ${props.axis}${gap ? `, ${gap.label} at ${formatX(props.axis, gap.x)}` : ""}`}
         style={{ height: props.height ?? 190 }}
         onDoubleClick={() => props.onZoom()}
       />

@@ -5,6 +5,11 @@ import { LIVE } from "../api/queries";
 export type Axis = "step" | "time";
 export type Range = readonly [number, number];
 
+export interface Marker {
+  x: number;
+  label: string;
+}
+
 export interface Line {
   label: string;
   color: string;
@@ -12,6 +17,8 @@ export interface Line {
   y: (number | null)[];
   /** The last recorded value, which is text if it is not finite. */
   last?: number;
+  /** Where it turns into NaN or an infinity, which no line can show. */
+  gaps?: Marker[];
   /** The least and greatest values behind each point. */
   band?: [(number | null)[], (number | null)[]];
 }
@@ -52,6 +59,12 @@ function finite(value: number): number | null {
   return Number.isFinite(value) ? value : null;
 }
 
+/** The first value behind a point that is not finite. */
+function notFinite(point: Schemas["SeriesView"]["points"][number]): string | undefined {
+  const infinity = [point.min, point.max].find((value) => finite(value) === null);
+  return point.nans > 0 ? "NaN" : infinity?.toString();
+}
+
 /** An exponential moving average, corrected so that it does not start at zero. */
 function smooth(values: (number | null)[], weight: number): (number | null)[] {
   let [sum, total] = [0, 0];
@@ -67,13 +80,16 @@ export function curve(
   series: Schemas["SeriesView"],
   origin: number,
   smoothing: number,
-): Pick<Line, "x" | "y" | "band" | "last"> {
+): Pick<Line, "x" | "y" | "band" | "last" | "gaps"> {
   const { points } = series;
   const values = (name: "min" | "max") => points.map((point) => finite(point[name]));
   // Only recorded values are drawn. A NaN among them leaves a gap, except at the end, which shows the last value.
   const shown = points.map((point, place) => (point.nans > 0 && place < points.length - 1 ? null : finite(point.last)));
+  const x = points.map((point) => (series.by === "time" ? (point.last_at - origin) / 1000 : point.last_step));
+  const labels = points.map(notFinite);
   return {
-    x: points.map((point) => (series.by === "time" ? (point.last_at - origin) / 1000 : point.last_step)),
+    x,
+    gaps: labels.flatMap((label, at) => (label && label !== labels[at - 1] ? [{ x: x[at] ?? 0, label }] : [])),
     y: smooth(shown, smoothing),
     last: points.at(-1)?.last,
     band: [values("min"), values("max")],
