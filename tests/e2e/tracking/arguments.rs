@@ -1,7 +1,6 @@
 //! A job's arguments beside the parameters that its client logs.
 
 use serde_json::{Value, json};
-use service::view::SubmitReply;
 
 use super::names;
 use crate::harness::{Lab, Node};
@@ -45,8 +44,9 @@ fn a_clone_warns_if_its_parameter_means_something_else_than_the_logged_one() {
             "a",
             &json!([["start", "a"], ["param", "lr", logged]]),
         );
-        let clone: SubmitReply = node.ask(&["clone", &id, "--param", "lr=0.002"]);
-        let warnings = clone.warnings.join("\n");
-        assert_eq!(warnings.contains("logged/lr"), is_warned, "{warnings}");
+        for [option, value] in [["--param", "lr=0.002"], ["--sweep", "lr=0.002,0.003"]] {
+            let said = node.muster(&["clone", &id, option, value]).err;
+            assert_eq!(said.contains("logged/lr"), is_warned, "{said}");
+        }
     }
 }

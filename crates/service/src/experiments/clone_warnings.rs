@@ -25,6 +25,16 @@ fn different_meaning(
 }
 
 impl Handle {
+    pub(super) async fn meaning_warning(
+        &self,
+        id: &str,
+        original: &ExperimentSpec,
+        clone: &ExperimentSpec,
+    ) -> Result<Option<String>, ServiceError> {
+        let run = self.find_subject(id, vec![Part::Parameters]).await?.entity;
+        Ok(run.and_then(|run| different_meaning(original, &run, clone)))
+    }
+
     pub(super) async fn clone_warnings(
         &self,
         id: &str,
@@ -44,8 +54,7 @@ impl Handle {
         let mut warnings = surprises(clone);
         warnings.extend(self.omitted_stages(&clone.after).await);
         warnings.extend(useless_parameters(is_known, clone));
-        let run = self.find_subject(id, vec![Part::Parameters]).await?.entity;
-        warnings.extend(run.and_then(|run| different_meaning(original, &run, clone)));
+        warnings.extend(self.meaning_warning(id, original, clone).await?);
         warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
             let old = original.argument(name)?;
             let is_boolean = |text: &str| ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());

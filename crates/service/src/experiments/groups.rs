@@ -180,8 +180,9 @@ impl Handle {
         mut request: GroupRequest,
     ) -> Result<GroupReply, ServiceError> {
         let (mut chosen, sweep) = combinations(&mut request)?;
-        let task = match &request.original {
-            Some(original) => self.parameter_source(&original.experiment).await?,
+        let original = request.original.as_ref().map(|one| one.experiment.clone());
+        let task = match &original {
+            Some(id) => self.parameter_source(id).await?,
             None => None,
         };
         let fail_if_impossible = request.experiment.fail_if_impossible;
@@ -210,6 +211,10 @@ impl Handle {
             },
             &spec,
         ));
+        if let Some(id) = &original {
+            let original = self.find(id).await?;
+            warnings.extend(self.meaning_warning(id, &original.spec, &spec).await?);
+        }
         warnings.extend(unsplit_list(&spec, &chosen.names, &chosen.rows));
         spec.parameters.truncate(common);
         let command = SubmitGroup {
