@@ -7,7 +7,7 @@ use regex::bytes::Regex;
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape wmape mspe \
-    rae corr crps likelihood correlation fitness bpd logp logprob xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr tnr fnr fscore \
+    rae corr crps likelihood loglikelihood correlation fitness bpd logp logprob xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr tnr fnr fscore \
     iu jaccard hausdorff assd nsd";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];

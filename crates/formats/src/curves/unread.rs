@@ -318,16 +318,12 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         let is_count = may_count
             && !is_fraction
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
-        // As in `1.2 K` parameters.
-        let is_thousands = name.is_none() && after.starts_with(" k ");
         // As in `epoch 1 errors: 91`.
         let is_only_field = has_counter && used.is_empty() && is_tally(last_word, before);
         // An error has the unit of its target, as in `MAE: 0.67m`.
         let is_adjacent = |name: &OpenName| name.words == 0 && name.first == unused.len();
         if (!has_unit(after) || name.as_ref().is_some_and(is_adjacent))
-            && !is_thousands
-            && !before.ends_with("{:")
-            && !after.starts_with("%|")
+            && !is_incidental(before, after, name.is_some())
             && (name.is_some()
                 || is_count
                 || !is_other && (is_fraction || may_count || is_only_field))
@@ -345,6 +341,16 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         }
     }
     (shape, unused)
+}
+
+/// Whether the number between these texts is a count of parameters as in `1.2 K`, a format, a bar's progress or the best epoch.
+fn is_incidental(before: &str, after: &str, has_name: bool) -> bool {
+    let is_epoch = before
+        .trim_end_matches([' ', ':', '='])
+        .ends_with("best epoch");
+    !has_name && (after.starts_with(" k ") || is_epoch)
+        || before.ends_with("{:")
+        || after.starts_with("%|")
 }
 
 /// Whether the text ends with the sign of a number, unlike a hyphen.
@@ -609,6 +615,7 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "epoch N loss 0.5\n*** Best Val Loss: 2.4N Best Test Loss: 3.0N Best epoch N",
             "python train.py --dice 0.N25 --top1 -1 'kl=0.N25' data/x loss=0.N",
             "Hits @3: 0.41N",
             "Total time spent: 0.978N",

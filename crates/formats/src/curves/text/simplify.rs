@@ -31,6 +31,9 @@ static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
 static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./\\]*\btrain(?:er|ing)?(?:\.(?:py|log)\b(?::\d+)?|[ \]\[:|-]+info\b)")
 });
+/// `- (Testing)` before the results.
+static LEADING_SPLIT: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)^([ \t*-]*)\(((?:train|val|test|eval|dev)[a-z]*)\)"));
 /// Its full stop is no part of a name.
 static ABBREVIATION: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(avg|val|valid|eval|dev|train|test)\. "));
@@ -356,6 +359,8 @@ pub(super) fn simplified(line: &str) -> String {
     let line =
         without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line)).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
+    let line = line.replace(" sec(s)", " sec |");
+    let line = LEADING_SPLIT.replace(&line, "$1[$2]");
     let line = TRAINING_LOGGER.replace_all(&line, "|");
     let line = ABBREVIATION.replace_all(&line, "$1 ");
     let line = TEST_ROW.replace(&line, "$1: $2");

@@ -28,10 +28,6 @@ fn results_get_the_counter_of_their_line() {
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
-        (
-            "step 4 x 1000 loss 2\nstep 1.5万 loss 1",
-            "loss@4000=2 loss@15000=1",
-        ),
         (r#"[1] "epoch 5 loss 0.75""#, "loss@5=0.75"),
         (
             "epoch 1 iter 5 loss 0.5\nepoch 1 iter 10 loss 0.5\nVal epoch 1 iter 40 acc 0.5\nepoch 2 iter 5 loss 0.5",

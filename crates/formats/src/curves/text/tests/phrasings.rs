@@ -31,11 +31,18 @@ fn names_are_paired_with_values_whatever_separates_them() {
 #[test]
 fn thousands_of_steps_are_a_counter() {
     assert_eq!(read("Env:PV1, Steps: 2k, Reward:-13"), "reward@2000=-13");
+    let multiples = "step 4 x 1000 loss 2\nstep 1.5万 loss 1";
+    assert_eq!(read(multiples), "loss@4000=2 loss@15000=1");
 }
 
 #[test]
 fn results_are_found_among_other_separators_and_counters() {
     for (line, expected) in [
+        ("[3/4] 1.52 sec(s) Train Acc: 0.5", "train_acc@3=0.5"),
+        (
+            "[ Epoch 2 ]\n  - (Training) loglikelihood: -1.5, RMSE: 2\n  - (Testing) loglikelihood: -2.5, RMSE: 3",
+            "loglikelihood@2=-1.5 rmse@2=2 testing_loglikelihood@2=-2.5 testing_rmse@2=3",
+        ),
         ("Game 40 Score 12 Record: 13", "score@40=12"),
         ("seed: 0 steps: 1k score: 20.5", "score@1000=20.5"),
         ("Epoch 1: 1 - dice: 0.5", "one_minus_dice@1=0.5"),
