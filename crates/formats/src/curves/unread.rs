@@ -323,7 +323,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         // An error has the unit of its target, as in `MAE: 0.67m`.
         let is_adjacent = |name: &OpenName| name.words == 0 && name.first == unused.len();
         if (!has_unit(after) || name.as_ref().is_some_and(is_adjacent))
-            && !is_incidental(before, after, name.is_some())
+            && !is_incidental(before, text, after, name.is_some())
             && (name.is_some()
                 || is_count
                 || !is_other && (is_fraction || may_count || is_only_field))
@@ -343,12 +343,14 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
     (shape, unused)
 }
 
-/// Whether the number between these texts is a count of parameters as in `1.2 K`, a format, a bar's progress or the best epoch.
-fn is_incidental(before: &str, after: &str, has_name: bool) -> bool {
-    let is_epoch = before
-        .trim_end_matches([' ', ':', '='])
-        .ends_with("best epoch");
-    !has_name && (after.starts_with(" k ") || is_epoch)
+/// Whether the number between these texts is a count of parameters as in `1.2 K`, a format, a bar's progress, the best epoch, or a large step.
+fn is_incidental(before: &str, number: &str, after: &str, has_name: bool) -> bool {
+    let field = before.trim_end_matches([' ', ':', '=']);
+    let is_large_step = (after.starts_with('k') || number.contains("e+"))
+        && ["step", "steps", "iter"]
+            .iter()
+            .any(|name| field.ends_with(name));
+    !has_name && (after.starts_with(" k ") || field.ends_with("best epoch") || is_large_step)
         || before.ends_with("{:")
         || after.starts_with("%|")
 }
@@ -615,6 +617,7 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "steps: N.5k, reward: 2\niter N.0e+03 loss 0.5",
             "epoch N loss 0.5\n*** Best Val Loss: 2.4N Best Test Loss: 3.0N Best epoch N",
             "python train.py --dice 0.N25 --top1 -1 'kl=0.N25' data/x loss=0.N",
             "Hits @3: 0.41N",

@@ -28,7 +28,12 @@ pub(super) fn translated(line: String) -> String {
     let split = [("测试", "test"), ("验证", "validation")]
         .into_iter()
         .find(|(word, _)| is_heading && line.contains(word));
-    split.map_or(line, |(_, split)| format!("{split}:"))
+    let with_best = |line: String| {
+        ["最佳", "最好", "最优"]
+            .iter()
+            .fold(line, |line, word| line.replace(word, " best "))
+    };
+    split.map_or_else(|| with_best(line), |(_, split)| format!("{split}:"))
 }
 
 /// As in `Best results so far:`.

@@ -35,7 +35,9 @@ impl Units {
     }
 
     fn see_commas(&mut self, line: &str, points: &[Scalar]) {
-        self.has_fraction |= points.iter().any(|point| point.value.fract() != 0.0);
+        self.has_fraction |= points
+            .iter()
+            .any(|point| point.value.fract() != 0.0 && point.tag != "lr");
         if self.has_fraction || self.comma_warning.is_some() {
             return;
         }

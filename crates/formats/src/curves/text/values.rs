@@ -375,9 +375,12 @@ fn is_in_name(after: &str) -> bool {
 
 /// Whether the text before a name makes it an option, a path or part of a formula.
 fn changes_name(before: &str) -> bool {
-    before.ends_with("--")
+    // As in `Δ loss` and `σ reward`.
+    let is_operator = |letter: char| ('Α'..='ω').contains(&letter) || "∆∇√∑∂".contains(letter);
+    before.trim_end().ends_with(is_operator)
+        || before.ends_with("--")
         || before.ends_with("1-")
-        || before.ends_with(['\'', '"', '/', '.', 'Δ', '∆', 'δ', '√'])
+        || before.ends_with(['\'', '"', '/', '.'])
         || before.strip_suffix('*').is_some_and(ends_with_digit)
 }
 

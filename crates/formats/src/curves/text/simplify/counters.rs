@@ -23,6 +23,9 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
 /// `steps: 2k` or `steps: 1e+06`. Without the suffix, it may be the length of an episode.
 static THOUSANDS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *|\d +)steps ?[:=] *([\d.]+(?:k|e\+?\d+))\b"));
+/// `steps: 19800`. After the results or beside an episode's number, it is mostly the length of an episode.
+static STEPS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *)(?:time)?steps ?[:=] *(\d+)([,;| ])"));
 /// `it 10/20` and `itrs 10/20`. Without a total, they may be a unit or a setting.
 static SHORT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,;(\[])(?:it|itrs)[ :=]+(\d+ */ *\d)"));
@@ -104,6 +107,14 @@ pub(super) fn plain(line: &str) -> String {
     });
     if THOUSANDS.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
         return THOUSANDS.replace(&line, "${1}step $2").into_owned();
+    }
+    if let Some(found) = STEPS.find(&line)
+        && !COUNTER.is_match(&line)
+        && !UNNAMED.is_match(&line)
+        && !parts(&line[..found.start()]).any(is_result)
+        && parts(&line[found.end()..]).any(is_result)
+    {
+        return STEPS.replace(&line, "${1}step $2$3").into_owned();
     }
     if COUNT.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
         return COUNT.replace(&line, "$1$2$3$4 $5$6").into_owned();

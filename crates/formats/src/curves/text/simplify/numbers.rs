@@ -9,6 +9,9 @@ use crate::curves::text::compiled;
 /// `1,234.5` or `52,000`.
 static THOUSANDS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([ \t:=]-?[1-9]\d{0,2}(?:,\d{3})+)(\.\d|,? |[\t|]|\r?$)"));
+/// `[1,000/2,000]`.
+static PROGRESS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)[\[( ] *\d{1,3}(?:,\d{3})* ?/ ?\d{1,3}(?:,\d{3})+\b"));
 /// It shows that the other commas of its line may be decimal too.
 static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?0,\d\d"));
 /// The separator of `2'934`, or a narrow space in its place. A plain space is certain only as in `step 1 000`.
@@ -39,6 +42,7 @@ pub(in crate::curves::text) fn plain(line: &str) -> String {
     if DECIMAL_COMMA.is_match(&line) {
         return line;
     }
+    let line = PROGRESS.replace_all(&line, |found: &Captures<'_>| found[0].replace(',', ""));
     let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| {
         found[1].replace(',', "") + &found[2]
     });

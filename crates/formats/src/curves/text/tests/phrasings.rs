@@ -43,6 +43,16 @@ fn results_are_found_among_other_separators_and_counters() {
             "[ Epoch 2 ]\n  - (Training) loglikelihood: -1.5, RMSE: 2\n  - (Testing) loglikelihood: -2.5, RMSE: 3",
             "loglikelihood@2=-1.5 rmse@2=2 testing_loglikelihood@2=-2.5 testing_rmse@2=3",
         ),
+        (
+            "epoch 1 Δ val_loss: -0.5, σ reward: 2, acc 0.5",
+            "acc@1=0.5",
+        ),
+        ("epoch 1 最佳 acc: 0.5", "best_acc@1=0.5"),
+        (
+            "Env:Cliff-v0, Steps:19800, Episode reward:-13",
+            "episode_reward@19800=-13",
+        ),
+        ("Epoch 1 [1,000/2,000] loss 0.5", "loss@1000=0.5"),
         ("Game 40 Score 12 Record: 13", "score@40=12"),
         ("seed: 0 steps: 1k score: 20.5", "score@1000=20.5"),
         ("Epoch 1: 1 - dice: 0.5", "one_minus_dice@1=0.5"),
