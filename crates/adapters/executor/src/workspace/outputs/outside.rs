@@ -405,7 +405,7 @@ impl Selection {
             }
             // Other programs rarely write to the top of a home, except for an editor or a shell.
             let is_at_top = directory_of(inside).is_empty()
-                && ![".py", ".sh", ".log", ".out", ".lock", ".pid", "~"]
+                && ![".py", ".sh", "nohup.out", ".lock", ".pid", "~"]
                     .iter()
                     .any(|end| path.ends_with(end));
             is_result(path)
