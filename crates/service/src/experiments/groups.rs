@@ -6,7 +6,7 @@ use types::{Author, ExperimentSpec, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::again::is_read_from;
-use crate::experiments::places::{surprises, unsplit_list, useless_parameters};
+use crate::experiments::places::{range_as_text, surprises, unsplit_list, useless_parameters};
 use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, Choices, choose, parse};
 use crate::experiments::sweeps::unknown_group;
@@ -215,6 +215,7 @@ impl Handle {
             let original = self.find(id).await?;
             warnings.extend(self.meaning_warning(id, &original.spec, &spec).await?);
         }
+        warnings.extend(range_as_text(&chosen.names, &chosen.rows));
         warnings.extend(unsplit_list(&spec, &chosen.names, &chosen.rows));
         spec.parameters.truncate(common);
         let command = SubmitGroup {

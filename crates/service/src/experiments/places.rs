@@ -193,6 +193,22 @@ pub(crate) fn useless_parameters(
     useless.take(MAX_WARNINGS).map(warning).collect()
 }
 
+/// A range without its kind is a single value.
+pub(crate) fn range_as_text(names: &[String], rows: &[Vec<String>]) -> Option<String> {
+    let is_range = |value: &str| {
+        let ends = value
+            .split(':')
+            .next()
+            .and_then(|range| range.split_once(".."));
+        ends.is_some_and(|(low, high)| low.parse::<f64>().is_ok() && high.parse::<f64>().is_ok())
+    };
+    let mut values = rows.iter().flat_map(|row| names.iter().zip(row));
+    let (name, value) = values.find(|(_, value)| is_range(value))?;
+    Some(format!(
+        "{name} gets the text `{value}`; a range starts with `lin:`, `log:` or `int:`"
+    ))
+}
+
 /// The members of a sweep share the words of their command, so a value cannot become several words as in a clone.
 pub(crate) fn unsplit_list(
     spec: &ExperimentSpec,
@@ -213,6 +229,14 @@ pub(crate) fn unsplit_list(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_range_without_its_kind_gets_a_warning() {
+        for (value, is_warned) in [("0.0..1.0", true), ("1..9:3", true), ("../a", false)] {
+            let warning = range_as_text(&["a".to_owned()], &[vec![value.to_owned()]]);
+            assert_eq!(warning.is_some(), is_warned, "{value}");
+        }
+    }
 
     #[test]
     fn a_placeholder_in_an_output_needs_a_declared_parameter() {

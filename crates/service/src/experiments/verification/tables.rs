@@ -18,6 +18,15 @@ pub(super) fn is_readable(path: &str) -> bool {
 /// `different` if a result differs, and `left-out` if only times do. None if it cannot tell, as for a path in a JSON string.
 pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'static str> {
     let is_table = path.ends_with("sv");
+    let file = path.rsplit('/').next().unwrap_or(path);
+    let words = [file, original.lines().next().unwrap_or_default()]
+        .map(words_of)
+        .concat();
+    let has_outcomes = is_table
+        && words
+            .iter()
+            .any(|word| ["event", "censored", "survival"].contains(&word.as_str()))
+        && !words.iter().any(|word| word == "log");
     let read = |text: &str| {
         let mut fields = if is_table { cells(text) } else { leaves(text) }?;
         let is_moment = |name: &str| {
@@ -25,7 +34,10 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
                 .last()
                 .is_some_and(|word| ["timestamp", "date", "at", "pid"].contains(&word.as_str()))
         };
-        fields.retain(|(name, _)| !is_timing(name) && !is_moment(name));
+        // In survival data, a time is what the model predicts.
+        let is_outcome =
+            |name: &str| has_outcomes && ["time", "duration"].contains(&&*name.to_lowercase());
+        fields.retain(|(name, _)| is_outcome(name) || !is_timing(name) && !is_moment(name));
         Some(fields)
     };
     if !is_table && large_integers(original).ne(large_integers(repeat)) {
@@ -156,6 +168,14 @@ mod tests {
             verdict("a.json", &table(1, 1), &table(2, 1)),
             Some(DIFFERENT)
         );
+    }
+
+    #[test]
+    fn the_time_in_survival_data_is_a_result() {
+        for (header, expected) in [("id,time,event", DIFFERENT), ("id,time,loss", LEFT_OUT)] {
+            let [original, repeat] = [5, 6].map(|time| format!("{header}\n1,{time},0\n"));
+            assert_eq!(verdict("a.csv", &original, &repeat), Some(expected));
+        }
     }
 
     #[test]
