@@ -11,6 +11,7 @@ mod last_checkpoint;
 mod listings;
 mod lookups;
 mod places;
+mod probes;
 mod resuming;
 mod shadowing;
 mod shell_settings;

@@ -26,6 +26,7 @@ mod omitted;
 mod parameters;
 mod paths;
 mod patterns;
+mod probes;
 mod programs;
 mod python;
 mod settings;
@@ -93,13 +94,14 @@ struct Scan<'a> {
     /// Shell variables that hold a directory.
     shell_directories: BTreeMap<String, PathBuf>,
     output_directories: OutputDirectories,
-    templates: templates::Templates,
+    /// Patterns with computed parts, from the start directory.
+    templates: BTreeSet<String>,
     /// The files to read, in order.
     files: Vec<PathBuf>,
     read: BTreeSet<PathBuf>,
     read_by_libraries: BTreeSet<PathBuf>,
     written: BTreeSet<PathBuf>,
-    /// A script does something else if one of these files exists.
+    /// The code does something else if one of these paths exists.
     tested: BTreeSet<PathBuf>,
     /// Small submitted files that the code names. They may be templates.
     texts: BTreeSet<PathBuf>,
@@ -160,6 +162,7 @@ pub(super) fn named_by(
         scan.all_files();
     }
     let replaced = scan.replaced_variable_warning(request);
+    scan.add_probed_paths(request);
     scan.add_matches_of_templates(request);
     scan.add_earlier_models(&request.command);
     scan.add_variables_of_unnamed_code(&request.command);
@@ -167,7 +170,6 @@ pub(super) fn named_by(
     scan.add_variables_of_interpreters();
     scan.add_dotenv();
     scan.add_plugins();
-    scan.add_cached_files();
     scan.add_appended_tables(&request.command);
     scan.add_ignored_samples();
     scan.add_files_below_computed_roots(&request.command);
@@ -224,7 +226,7 @@ impl<'a> Scan<'a> {
             anchors: BTreeMap::new(),
             shell_directories: BTreeMap::new(),
             output_directories: OutputDirectories::default(),
-            templates: templates::Templates::default(),
+            templates: BTreeSet::new(),
             files: Vec::new(),
             read: BTreeSet::new(),
             read_by_libraries: BTreeSet::new(),

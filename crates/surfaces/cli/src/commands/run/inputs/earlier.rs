@@ -96,47 +96,6 @@ fn resumes_unasked(module: &Path) -> bool {
     })
 }
 
-/// The names of the files that a module loads if they exist, and otherwise usually computes.
-fn cached_names(module: &Path) -> Vec<String> {
-    let text = source_of(module).1;
-    let lines = Vec::from_iter(text.lines().filter_map(|line| line.split('#').next()));
-    let mut names = Vec::new();
-    for (at, line) in lines.iter().enumerate() {
-        let is_test = line.trim() == "try:"
-            || ["exists(", "isfile(", "is_file("]
-                .iter()
-                .any(|call| line.contains(call));
-        let mut after = lines[at..].iter().take(2 * NEARBY_LINES);
-        if !is_test || !after.any(|line| ["load", ".read"].iter().any(|call| line.contains(call))) {
-            continue;
-        }
-        let test = lines[at..lines.len().min(at + 2)].join(" ");
-        let is_tested = |name: &str| {
-            test.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
-                .any(|word| word == name)
-        };
-        let definitions = lines[..at]
-            .iter()
-            .filter_map(|line| named_path(line.trim().trim_start_matches("self.")));
-        let paths = definitions
-            .filter(|(name, _)| is_tested(name.trim_start_matches('.')))
-            .map(|(_, path)| path);
-        let own = line
-            .split(['"', '\''])
-            .skip(1)
-            .step_by(2)
-            .map(str::to_owned);
-        names.extend(
-            paths
-                .chain(own)
-                .filter_map(|path| Some(path.rsplit('/').next()?.to_owned())),
-        );
-    }
-    // Models have their own rule.
-    names.retain(|name| name.contains('.') && !name.ends_with(".pt") && !name.ends_with(".pth"));
-    names
-}
-
 /// Whether one of [`SWITCHES`] is on. With a path as its value, the command names the input itself.
 fn asks_for_model(command: &[String]) -> bool {
     command.iter().enumerate().any(|(at, word)| {
@@ -267,22 +226,6 @@ impl Scan<'_> {
         (!texts.any(|text| text.contains(VARIABLE))).then(|| {
             format!("the files of {name} will be only at ${VARIABLE}, which the code does not name; if the job reads them, use `--after {name}:.`")
         })
-    }
-
-    /// A file among the outputs is an input if the code loads it whenever it exists.
-    pub(super) fn add_cached_files(&mut self) {
-        let names = std::collections::BTreeSet::from_iter(
-            self.files.iter().flat_map(|file| cached_names(file)),
-        );
-        for name in names.iter().take(super::MAX_NAMED) {
-            let mut outputs = self.written.iter();
-            if let Some(file) = outputs.find_map(|path| {
-                self.absent_below(path, |file| file.ends_with(name) && file.is_file())
-            }) {
-                self.written.remove(&file);
-                self.read.insert(file);
-            }
-        }
     }
 
     /// The first wanted path at or below `path` that the job lacks.

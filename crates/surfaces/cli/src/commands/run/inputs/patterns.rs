@@ -54,6 +54,22 @@ fn matches(
     found
 }
 
+/// The paths that a relative or absolute pattern matches.
+pub(super) fn paths_matching(start: &Path, pattern: &str) -> Vec<PathBuf> {
+    let parts = pattern.split('/').filter(|part| !part.is_empty());
+    let parts = Vec::from_iter(parts.map(|part| (part, PathPattern::parse(part))));
+    let fixed = parts
+        .iter()
+        .take_while(|(_, pattern)| pattern.is_none())
+        .count();
+    let mut base = start.join(if pattern.starts_with('/') { "/" } else { "" });
+    base.extend(parts[..fixed].iter().map(|(part, _)| part));
+    let mut budget = MAX_GLOB_ENTRIES;
+    let mut found = matches(&normalized(&base), &parts[fixed..], &mut budget);
+    found.retain(|path| path.is_symlink() || path.exists());
+    found
+}
+
 /// The pattern that matches the same names in any case.
 pub(super) fn in_any_case(pattern: &str) -> String {
     let mut is_in_class = false;
@@ -182,25 +198,16 @@ impl Scan<'_> {
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
     pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
-        let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
-        self.glob_in(&base, directory, below);
-    }
-
-    /// The same for a pattern that starts in `base`.
-    pub(super) fn glob_in(&mut self, base: &Path, directory: &Path, below: &str) {
-        let parts = Vec::from_iter(
-            below
-                .trim_end_matches('/')
-                .split('/')
-                .map(|part| (part, PathPattern::parse(part))),
-        );
         // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
-        let is_fixed = parts[0].1.is_none();
+        let is_fixed = below
+            .split('/')
+            .next()
+            .and_then(PathPattern::parse)
+            .is_none();
         if is_fixed && !has_output_word(below) {
             return;
         }
-        let mut budget = MAX_GLOB_ENTRIES;
-        let found = matches(base, &parts, &mut budget).into_iter();
+        let found = paths_matching(&self.start, pattern).into_iter();
         let found = found.filter(|path| !below.ends_with('/') || path.is_dir());
         let (submitted, mut found): (Vec<_>, Vec<_>) =
             found.partition(|path| self.is_submitted(path));
@@ -281,7 +288,7 @@ impl Scan<'_> {
                         self.glob(directory, &format!("{above}{name}"));
                     }
                     if let Some(template) = template_of_filter(line) {
-                        self.see_template(None, above, &template);
+                        self.see_template(&format!("{above}{template}"));
                     }
                 }
             }

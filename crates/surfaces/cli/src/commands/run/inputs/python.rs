@@ -281,7 +281,6 @@ impl Scan<'_> {
             self.path(&base, &path, line);
         }
         let root = up.as_ref().map(|up| normalized(&base.join(up)));
-        self.see_python_templates(root.as_deref(), line, &parts);
         // In `'data/train' + suffix`, only the directory is known.
         for pair in parts[1..].chunks_exact(2) {
             if pair[1].trim_start().starts_with('+') && pair[0].contains('/') {

@@ -1,13 +1,13 @@
 //! Patterns with parts that the code computes, such as `f"{name}_*.pt"` and `$1_*.csv`.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use api::SubmitRequest;
 
 use super::Scan;
 use super::lines::{has_output_word, identifier};
-use super::patterns::{deletes, entries_of};
+use super::patterns::entries_of;
 use super::source::{extension, source_of};
 
 /// Stands for a computed part of a template.
@@ -25,7 +25,7 @@ fn marked(mut text: &str, length: impl Fn(&str) -> Option<usize>) -> String {
 }
 
 /// The template of a Python string with `{name}` or `%s`.
-fn of_python(literal: &str) -> String {
+pub(super) fn of_python(literal: &str) -> String {
     marked(literal, |rest| match rest.as_bytes()[0] {
         b'{' => Some(rest.find('}')? + 1),
         b'%' => Some(
@@ -50,7 +50,7 @@ fn of_shell(word: &str) -> String {
 }
 
 /// The pattern in which any text may take the place of a computed part.
-fn widest(template: &str) -> String {
+pub(super) fn widest(template: &str) -> String {
     let pieces = Vec::from_iter(template.split(COMPUTED));
     let mut pattern = pieces[0].to_owned();
     for piece in &pieces[1..] {
@@ -88,68 +88,27 @@ fn patterns_of(template: &str, directory: &Path, values: &BTreeSet<String>) -> B
 }
 
 impl Scan<'_> {
-    /// Notes the patterns in a line of Python. `parts` is the line, split at its quotes, and `root` a directory that it starts from.
-    pub(super) fn see_python_templates(&mut self, root: Option<&Path>, line: &str, parts: &[&str]) {
-        if !line.contains('*') || deletes(line) {
-            return;
-        }
-        for around in parts.windows(3).step_by(2) {
-            let [before, literal, after] = [around[0], around[1], around[2]];
-            let before = before.trim_end_matches(['f', 'r']).trim_end();
-            let mut template = of_python(literal);
-            if before.ends_with('+') {
-                template.insert(0, COMPUTED);
-            } else if before.ends_with('/') || before.ends_with(',') && line.contains("join(") {
-                template.insert_str(0, &format!("{COMPUTED}/"));
-            }
-            template.extend(after.trim_start().starts_with('+').then_some(COMPUTED));
-
-            let is_of_outputs = has_output_word(before.rsplit(['=', ' ']).next().unwrap_or(before));
-            if !is_of_outputs {
-                let below = if before.ends_with("rglob(") {
-                    "**/"
-                } else {
-                    ""
-                };
-                self.see_template(root, below, &template);
-            }
-            // The later strings name what is in this directory.
-            if !["", "."].contains(&literal) && self.start.join(literal).is_dir()
-                || literal.contains('/')
-            {
-                return;
-            }
-        }
-    }
-
     pub(super) fn see_shell_template(&mut self, word: &str) {
-        self.templates.is_used |= word.contains('$');
-        self.see_template(None, "", &of_shell(word));
+        if word.contains('$') {
+            self.see_template(&of_shell(word));
+        }
     }
 
-    /// `below` is `**/` for a recursive search.
-    pub(super) fn see_template(&mut self, root: Option<&Path>, below: &str, template: &str) {
+    pub(super) fn see_template(&mut self, template: &str) {
+        let (directories, name) = template.rsplit_once('/').unwrap_or(("", template));
         let is_pattern = template.contains('*') && !template.contains([' ', '\\', '^', '$', '(']);
-        if !is_pattern || !template.contains(COMPUTED) || template.starts_with('/') {
-            return;
+        // `{root}/*.png` could be anywhere, and other rules read the filters of a whole listing.
+        let is_anywhere = directories.starts_with(COMPUTED)
+            && !directories.contains(|letter: char| letter.is_alphanumeric() || letter == '*')
+            || directories.starts_with(&format!("{COMPUTED}/*"));
+        if is_pattern
+            && name != "*"
+            && !is_anywhere
+            && !has_output_word(directories)
+            && !template.starts_with('/')
+        {
+            self.templates.insert(template.to_owned());
         }
-        let directories = template
-            .rsplit_once('/')
-            .map(|(directories, _)| directories);
-        let inside = template.strip_prefix(&format!("{COMPUTED}/"));
-        let (base, template) = match (inside, root) {
-            (Some(inside), Some(root)) => (root, inside),
-            // `{root}/*.png` could be anywhere.
-            (Some(_), None)
-                if !directories.is_some_and(|text| text.contains(char::is_alphanumeric)) =>
-            {
-                return;
-            }
-            _ if directories.is_some() && has_output_word(template) => return,
-            _ => (self.start.as_path(), template),
-        };
-        let template = (base.to_owned(), format!("{below}{template}"));
-        self.templates.all.insert(template);
     }
 
     /// Notes the files that the templates, and the patterns in the job's variables, may select.
@@ -158,16 +117,13 @@ impl Scan<'_> {
         for (name, value) in &request.variables {
             self.add_pattern(&start, value, name);
         }
-        if self.templates.all.is_empty() || !self.has_listing && !self.templates.is_used {
+        if self.templates.is_empty() {
             return;
         }
         let values = self.possible_values(request);
-        for (base, template) in std::mem::take(&mut self.templates.all) {
-            for pattern in patterns_of(&template, &base, &values) {
-                match base == start {
-                    true => self.glob(&start, &pattern),
-                    false => self.glob_in(&base, &start, &pattern),
-                }
+        for template in std::mem::take(&mut self.templates) {
+            for pattern in patterns_of(&template, &start, &values) {
+                self.glob(&start, &pattern);
             }
         }
     }
@@ -194,14 +150,6 @@ impl Scan<'_> {
         let words = texts.iter().flat_map(|text| text.split(is_separator));
         BTreeSet::from_iter(words.map(|word| word.trim_matches(['.', '_', '-']).to_owned()))
     }
-}
-
-#[derive(Default)]
-pub(super) struct Templates {
-    /// Each with the directory in which it starts.
-    all: BTreeSet<(PathBuf, String)>,
-    /// A shell expands one. Python does so only in code that lists a directory.
-    is_used: bool,
 }
 
 #[cfg(test)]

@@ -1,0 +1,280 @@
+//! The paths that Python code tests, tries to read or lists. If they are absent, it goes on with another result.
+//!
+//! The node cannot report these: the job usually creates such a file at once, and a listing makes no failed lookup.
+
+mod syntax;
+mod values;
+
+use std::path::{Path, PathBuf};
+
+use api::SubmitRequest;
+use formats::weights::is_model;
+
+use self::syntax::{Call, Statement, calls, split, statements};
+use self::values::{Names, Values, joined};
+use super::earlier::find_below;
+use super::lines::{has_output_word, identifier};
+use super::paths::is_in_environment_or_git;
+use super::patterns::{deletes, paths_matching};
+use super::source::{extension, source_of};
+use super::templates::{COMPUTED, widest};
+use super::{MAX_FILE_BYTES, MAX_FILES, Scan, normalized, relative};
+
+/// A module without these has no probe.
+const WORDS: [&str; 10] = [
+    "exists", "isfile", "is_file", "try", "glob", "listdir", "scandir", "iterdir", "walk",
+    "discover",
+];
+/// A function with one of these in its name runs only if the user asks for a model.
+const REQUESTS: [&str; 6] = ["resume", "restore", "pretrain", "load", "eval", "test"];
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Probe {
+    /// Of a single file.
+    Test,
+    /// The same in code that this command may not reach.
+    Optional,
+    Listing,
+    /// A search for modules to import.
+    Discovery,
+}
+
+/// Whether the head of a block makes a call in it depend on an option that is not known to be on, as `if args.resume` does.
+fn is_optional(head: &str, call: &Call<'_>, names: &Names) -> bool {
+    let Some((keyword, rest)) = head.split_once(' ') else {
+        return false;
+    };
+    let is_off = |condition: &str| {
+        let option = condition.trim_end_matches(" is not None");
+        let is_option =
+            option.split('.').all(|part| identifier(part) == part) || option.ends_with("']");
+        is_option && !names.is_on(option)
+    };
+    match keyword {
+        "def" => {
+            !names.is_on("resume") && REQUESTS.iter().any(|word| identifier(rest).contains(word))
+        }
+        "if" | "elif" => (split(rest, " and ").into_iter())
+            .any(|part| !part.contains(call.whole) && is_off(part)),
+        _ => false,
+    }
+}
+
+/// What a call looks for. `blocks` are the heads of the blocks around it.
+fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Probe, Values)> {
+    let first = call.arguments.first().copied();
+    let path = || names.values(first.unwrap_or(call.receiver));
+    let below =
+        |directory: Values, pattern: &str| joined([directory, vec![pattern.to_owned()]], "/");
+    let is_function = call.receiver.is_empty()
+        || ["glob", "gfile"]
+            .iter()
+            .any(|name| call.receiver.ends_with(name));
+    let is_tried = || {
+        let reads =
+            call.name == "open" || ["load", "read"].iter().any(|word| call.name.contains(word));
+        let writes = call.arguments.iter().any(|text| {
+            ["'w'", "'wb'", "'a'", "'x'"]
+                .iter()
+                .any(|mode| text.ends_with(mode))
+        });
+        reads && !writes && blocks.last().is_some_and(|head| head.text == "try")
+    };
+    match call.name {
+        "glob" | "iglob" if is_function => Some((Probe::Listing, path())),
+        "glob" => Some((
+            Probe::Listing,
+            joined([names.values(call.receiver), path()], "/"),
+        )),
+        "rglob" => Some((
+            Probe::Listing,
+            joined([names.values(call.receiver), path()], "/**/"),
+        )),
+        "listdir" | "scandir" | "iterdir" | "walk" => Some((Probe::Listing, below(path(), "*"))),
+        "iter_modules" | "walk_packages" => {
+            let directory = first?.strip_prefix('[')?.strip_suffix(']')?;
+            Some((Probe::Discovery, below(names.values(directory), "*.py")))
+        }
+        "discover" => Some((Probe::Discovery, below(path(), "test*.py"))),
+        name if ["exists", "isfile", "is_file"].contains(&name) || is_tried() => {
+            let is_optional = blocks
+                .iter()
+                .any(|head| is_optional(&head.text, call, names));
+            Some((
+                if is_optional {
+                    Probe::Optional
+                } else {
+                    Probe::Test
+                },
+                path(),
+            ))
+        }
+        _ => None,
+    }
+}
+
+/// The probes of one module. It also tells `names` what the module defines.
+fn probes_in(module: &[Statement], names: &mut Names) -> Vec<(Probe, String)> {
+    let (mut found, mut blocks) = (Vec::new(), Vec::<&Statement>::new());
+    for (at, statement) in module.iter().enumerate() {
+        blocks.retain(|head| head.indent < statement.indent);
+        let body = module
+            .get(at + 1)
+            .filter(|next| next.indent > statement.indent);
+        blocks.extend(body.map(|_| statement));
+
+        let calls = calls(&statement.text);
+        // Code that clears the results of earlier runs does not depend on them.
+        if !deletes(&statement.text) && !body.is_some_and(|next| deletes(&next.text)) {
+            for (probe, values) in calls
+                .iter()
+                .filter_map(|call| probe_of(call, &blocks, names))
+            {
+                found.extend(values.into_iter().map(|template| (probe, template)));
+            }
+        }
+        names.see(statement, &calls);
+    }
+    found
+}
+
+/// The names that the command and its variables give values.
+fn names_of(request: &SubmitRequest) -> Names {
+    let mut names = Names::default();
+    let fill = |word: &String| types::fill_parameters(word, &request.parameters);
+    let command = Vec::from_iter(request.command.iter().map(fill));
+    for words in command.windows(2) {
+        let option = words[0]
+            .strip_prefix("--")
+            .filter(|_| !words[1].starts_with('-'));
+        if let Some((name, value)) = words[1].split_once('=').or(option.zip(Some(&words[1]))) {
+            names.give(
+                name.trim_start_matches(['-', '+']),
+                &super::templates::of_python(value),
+            );
+        }
+    }
+    let followers = command.iter().skip(1).map(String::as_str).chain(["--"]);
+    for (word, next) in command.iter().zip(followers) {
+        if word.starts_with("--") && !word.contains('=') && next.starts_with("--") {
+            names.give(&word[2..], "True");
+        }
+    }
+    for (name, value) in &request.variables {
+        names.give(name, value);
+    }
+    names
+}
+
+impl Scan<'_> {
+    pub(super) fn add_probed_paths(&mut self, request: &SubmitRequest) {
+        let is_own = |file: &&PathBuf| {
+            self.is_available(file)
+                && file
+                    .metadata()
+                    .is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
+        };
+        let sources = self
+            .files
+            .iter()
+            .filter(is_own)
+            .map(|file| (file, source_of(file)));
+        let sources = Vec::from_iter(sources);
+        if !(sources.iter()).any(|(_, (_, text))| {
+            WORDS.iter().any(|word| text.contains(word)) || text.contains("iter_modules")
+        }) {
+            return;
+        }
+
+        let (mut names, mut modules) = (names_of(request), Vec::new());
+        for (file, (kind, text)) in sources {
+            if formats::settings::is_settings(&file.to_string_lossy()) {
+                for (name, value) in text.lines().filter_map(|line| line.split_once([':', '='])) {
+                    let plain = |text: &str| text.trim_matches([' ', '"', '\'', ',']).to_owned();
+                    let value = plain(value.split(" #").next().unwrap_or(value));
+                    if value.contains(char::is_alphabetic) {
+                        names.share(&plain(name), vec![value]);
+                    }
+                }
+            } else if kind == "py" || text.contains("<<") {
+                modules.push((relative(&self.start, file), statements(&text)));
+            }
+        }
+
+        // The first pass learns the names that later code defines for earlier code.
+        let mut probes = std::collections::BTreeSet::new();
+        for _pass in 0..2 {
+            probes.clear();
+            for (path, module) in &modules {
+                names.start_module(path.clone());
+                probes.extend(probes_in(module, &mut names));
+            }
+        }
+        for (probe, template) in probes.into_iter().take(MAX_FILES) {
+            self.add_probe(probe, template.trim_start_matches("./"));
+        }
+    }
+
+    fn add_probe(&mut self, probe: Probe, template: &str) {
+        let (first, name) = (template.split('/').next(), template.rsplit('/').next());
+        let has_directory =
+            first != name && first.is_some_and(|first| !first.starts_with([COMPUTED, '*']));
+        let is_fixed = |text: &str| !text.contains([COMPUTED, '*']);
+        if probe == Probe::Listing {
+            self.see_template(template);
+        }
+
+        let found = if has_directory
+            || is_fixed(template)
+            || probe == Probe::Discovery && !template.contains(COMPUTED)
+        {
+            paths_matching(&self.start, &widest(template))
+        } else if let Some(name) = name.filter(|name| is_fixed(name) && name.contains('.')) {
+            // Its directory is unknown, so it may be any that the code writes to.
+            let is_wanted = |path: &Path| path.ends_with(name) && !self.is_available(path);
+            Vec::from_iter(
+                self.written
+                    .iter()
+                    .find_map(|path| find_below(path, is_wanted)),
+            )
+        } else {
+            return;
+        };
+        let found = found.iter().map(|path| normalized(path));
+        let lacking = Vec::from_iter(
+            found
+                .filter(|path| self.is_probed_input(probe, path))
+                .take(MAX_FILES),
+        );
+        self.tested.extend(lacking);
+    }
+
+    fn is_probed_input(&self, probe: Probe, path: &Path) -> bool {
+        let name = relative(&self.code.root, path);
+        let is_wanted = match probe {
+            // A test for a directory or a console log only prepares to write it.
+            Probe::Test => path.is_file() && extension(path) != "log",
+            Probe::Optional => {
+                path.is_file()
+                    && extension(path) != "log"
+                    && !is_model(name.trim_end_matches(".tar"))
+            }
+            // The other rules name what a directory of data lacks.
+            Probe::Listing => path.parent().is_some_and(|parent| {
+                has_output_word(&relative(&self.code.root, parent)) || self.written.contains(parent)
+            }),
+            Probe::Discovery => true,
+        };
+        let is_near = self
+            .code
+            .root
+            .parent()
+            .is_some_and(|parent| path.starts_with(parent))
+            && !name.starts_with("../..");
+        is_wanted
+            && is_near
+            && !name.contains("__pycache__")
+            && !self.is_available(path)
+            && !is_in_environment_or_git(path)
+    }
+}
