@@ -9,6 +9,16 @@ const SPLIT: &str = "`--include out/a/split.json`";
 /// Code, the arguments of its script, and the advice.
 const CASES: &[(&str, &str, &str)] = &[
     (
+        "out = 'out'\ntry:\n  with open(out + '/last.pt') as f: pass\nexcept OSError: pass",
+        "",
+        MODEL,
+    ),
+    (
+        "out = 'out'\nwith suppress(OSError): np.load(out + '/last.pt')",
+        "",
+        MODEL,
+    ),
+    (
         "makedirs('out'); p = join('out', 'last.pt')\ntry: load(p)\nexcept OSError: pass",
         "",
         MODEL,

@@ -20,10 +20,9 @@ use super::source::{extension, source_of};
 use super::templates::{COMPUTED, widest};
 use super::{MAX_FILE_BYTES, MAX_FILES, Scan, normalized, relative};
 
-/// A module without these has no probe.
-const WORDS: [&str; 10] = [
-    "exists", "isfile", "is_file", "try", "glob", "listdir", "scandir", "iterdir", "walk",
-    "discover",
+/// These tell whether a file exists, or go on with its content if it does.
+const TESTS: [&str; 6] = [
+    "exists", "lexists", "isfile", "is_file", "access", "connect",
 ];
 /// A function with one of these in its name runs only if the user asks for a model.
 const REQUESTS: [&str; 6] = ["resume", "restore", "pretrain", "load", "eval", "test"];
@@ -60,6 +59,28 @@ fn is_optional(head: &str, call: &Call<'_>, names: &Names) -> bool {
     }
 }
 
+/// Whether a call reads a file in code that catches the error.
+fn is_tried_read(call: &Call<'_>, blocks: &[&Statement]) -> bool {
+    let reads = [
+        "open",
+        "File",
+        "stat",
+        "getsize",
+        "getmtime",
+        "from_pretrained",
+    ]
+    .contains(&call.name)
+        || ["load", "read", "copy"]
+            .iter()
+            .any(|word| call.name.contains(word));
+    let modes = ["'w'", "'wb'", "'w+'", "'a'", "'x'"];
+    let writes = (call.arguments.iter()).any(|text| modes.iter().any(|mode| text.ends_with(mode)));
+    // A handler further out is for other errors.
+    let mut heads = blocks.iter().rev().map(|head| head.text.as_str());
+    let nearest = heads.find(|head| !head.starts_with("with ") || head.contains("suppress("));
+    reads && !writes && nearest.is_some_and(|head| head == "try" || head.starts_with("with "))
+}
+
 /// What a call looks for. `blocks` are the heads of the blocks around it.
 fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Probe, Values)> {
     let first = call.arguments.first().copied();
@@ -70,16 +91,6 @@ fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Pr
         || ["glob", "gfile"]
             .iter()
             .any(|name| call.receiver.ends_with(name));
-    let is_tried = || {
-        let reads =
-            call.name == "open" || ["load", "read"].iter().any(|word| call.name.contains(word));
-        let writes = call.arguments.iter().any(|text| {
-            ["'w'", "'wb'", "'a'", "'x'"]
-                .iter()
-                .any(|mode| text.ends_with(mode))
-        });
-        reads && !writes && blocks.last().is_some_and(|head| head.text == "try")
-    };
     match call.name {
         "glob" | "iglob" if is_function => Some((Probe::Listing, path())),
         "glob" => Some((
@@ -96,7 +107,7 @@ fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Pr
             Some((Probe::Discovery, below(names.values(directory), "*.py")))
         }
         "discover" => Some((Probe::Discovery, below(path(), "test*.py"))),
-        name if ["exists", "isfile", "is_file"].contains(&name) || is_tried() => {
+        name if TESTS.contains(&name) || is_tried_read(call, blocks) => {
             let is_optional = blocks
                 .iter()
                 .any(|head| is_optional(&head.text, call, names));
@@ -179,12 +190,6 @@ impl Scan<'_> {
             .iter()
             .filter(is_own)
             .map(|file| (file, source_of(file)));
-        let sources = Vec::from_iter(sources);
-        if !(sources.iter()).any(|(_, (_, text))| {
-            WORDS.iter().any(|word| text.contains(word)) || text.contains("iter_modules")
-        }) {
-            return;
-        }
 
         let (mut names, mut modules) = (names_of(request), Vec::new());
         for (file, (kind, text)) in sources {
