@@ -14,6 +14,8 @@ use super::unread::names_no_result;
 
 /// A header starts with one of these.
 const COUNTERS: &str = "epoch step iter iteration global_step episode";
+/// These columns count results. Other whole numbers mostly count work.
+const TALLIES: &str = "errors mistakes wrong correct solved wins";
 const MAX_LINE_BYTES: usize = 1_000;
 /// Rows that are remembered.
 const MAX_ROWS: usize = 2_000;
@@ -131,11 +133,16 @@ impl Columns {
         }
 
         // DeepXDE prints each value as a list.
-        let cells = Vec::from_iter(
+        let mut cells = Vec::from_iter(
             cells(start)
                 .into_iter()
                 .map(|cell| cell.trim_matches(['[', ']'])),
         );
+        // A remark such as `saved` or `*` may follow the last column.
+        let is_remark = |cell: &&str| !cell.contains(|letter: char| letter.is_ascii_digit());
+        if cells.len() > self.names.len() && cells[self.names.len()..].iter().all(is_remark) {
+            cells.truncate(self.names.len());
+        }
         // A name shows an ordinary line, such as `3 loss 0.5`.
         let has_name = cells.iter().any(|cell| is_result(&cell.to_lowercase()));
         let Some(first) = cells
@@ -143,7 +150,14 @@ impl Columns {
             .filter(|_| !has_name)
             .and_then(|cell| count(cell))
         else {
-            return Row::Other;
+            // As in a row for the `best` epoch, or for epoch -1.
+            let has_values = cells.len() == self.names.len()
+                && cells[1..].iter().all(|cell| cell.parse::<f64>().is_ok());
+            return if self.is_adjacent && has_values && !has_name {
+                Row::Unclear
+            } else {
+                Row::Other
+            };
         };
         let is_numeric = cells
             .get(1)
@@ -195,7 +209,10 @@ impl Columns {
                     Err(_) if cell.contains(|letter: char| letter.is_ascii_digit()) => return None,
                     Err(_) => {} // It is a placeholder.
                 }
-            } else if cell.contains('.') && !names_no_result(name, false, "") {
+            } else if cell.contains('.')
+                && (!names_no_result(name, false, "") || name == "step_norm")
+                || parts(name).any(|part| is_among(part, TALLIES))
+            {
                 values.extend(cell.parse().map(|value| (name.clone(), value)));
             }
         }
@@ -204,9 +221,14 @@ impl Columns {
     }
 }
 
-/// `3` or `3/10`.
+/// `3`, `3/10` or `3*`.
 fn count(cell: &str) -> Option<u32> {
-    cell.split('/').next()?.parse().into_iter().next()
+    cell.trim_matches('*')
+        .split('/')
+        .next()?
+        .parse()
+        .into_iter()
+        .next()
 }
 
 fn cells(line: &str) -> Vec<&str> {

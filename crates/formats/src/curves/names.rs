@@ -53,7 +53,10 @@ pub(super) fn is_result(name: &str) -> bool {
     let is_rate = ["success_rate", "win_rate"]
         .iter()
         .any(|rate| name.ends_with(rate));
-    (is_hit_rate || has_cut_off || is_rate || parts(name).any(names_one)) && !is_setting(name)
+    // Without a split, `errors` mostly counts those of a tool.
+    let is_count = name.ends_with("errors") && parts(name).any(is_split);
+    (is_count || is_hit_rate || has_cut_off || is_rate || parts(name).any(names_one))
+        && !is_setting(name)
 }
 
 /// Whether a lower-case name is that of a setting or a duration.

@@ -16,6 +16,8 @@ const MAX_COMPARED_STEPS: usize = 256;
 const SUMMARY: &str = "summary";
 /// The heading of results that are not those of the model.
 pub(super) const BASELINE: &str = "baseline";
+/// Starts the name of a result that a resumed attempt prints before any counter.
+const RESTORED: &str = "restored/";
 /// A plain name is expected to be that of lines with these words.
 const ORDINARY: &str = "step epoch table train training";
 
@@ -112,6 +114,24 @@ impl Curves {
             .chain(self.scatter_warning())
             .chain(self.time_warning())
             .chain(self.gap_warning())
+            .chain(self.first_value_warning())
+    }
+
+    /// Searches and stop rules use the plain name, which may have only an early value.
+    fn first_value_warning(&self) -> Option<String> {
+        let mut plain = self.curves.iter().filter(|((name, _), curve)| {
+            curve.tag == *name
+                && curve.first_step == curve.last_step
+                && !self.grouped.contains_key(name)
+        });
+        plain.find_map(|((name, _), _)| {
+            let mut others = self.curves.iter().filter(|((other, _), _)| other == name);
+            let (_, longer) = others.find(|(_, curve)| curve.first_step < curve.last_step && curve.tag.ends_with(name))?;
+            Some(format!(
+                "{name} has only the value of its first line, and the later ones are in {}; print them alike, or use --metric-pattern",
+                longer.tag
+            ))
+        })
     }
 
     /// A remark that only some lines have, as in `improved acc 0.9`, moves their points to another curve.
@@ -191,7 +211,17 @@ impl Curves {
         step: Option<i64>,
         value: f64,
     ) -> Option<Scalar> {
+        // At step 0, the value of the restored model would replace that of the untrained one.
+        if step.is_none()
+            && self.had_counters
+            && !self.has_fraction
+            && self.earlier.contains(name)
+            && !name.starts_with(RESTORED)
+        {
+            return self.add(&format!("{RESTORED}{name}"), words, None, value);
+        }
         let key = (name.to_owned(), words.to_vec());
+        self.continue_first_evaluation(&key, step);
         let known = self.curves.get(&key);
         let mut next = known.map(|curve| step.unwrap_or(curve.last_step.saturating_add(1)));
         let has = |word: &str| words.iter().any(|own| own == word);
@@ -234,6 +264,29 @@ impl Curves {
         (curve.steps).extend(printed.filter(|_| curve.steps.len() < MAX_COMPARED_STEPS));
         (curve.last_step, curve.restarts) = (step, self.restarts);
         Some(Scalar::new(curve.tag.clone(), step, value))
+    }
+
+    /// An evaluation before the first epoch or step lacks only the counter of the later ones, and starts their curve.
+    fn continue_first_evaluation(&mut self, key: &(String, Vec<String>), step: Option<i64>) {
+        let (name, words) = key;
+        let Some((counter, rest)) = words.split_last() else {
+            return;
+        };
+        if !is_among(counter, "epoch step") || self.curves.contains_key(key) {
+            return;
+        }
+        let first = (name.clone(), rest.to_vec());
+        let is_start = self.curves.get(&first).is_some_and(|curve| {
+            // After a resume, it may have borrowed the epoch of a remark.
+            let is_restored = self.earlier.contains(name) && Some(curve.last_step) < step;
+            curve.tag == *name
+                && curve.first_step == curve.last_step
+                && (curve.steps.is_empty() || is_restored)
+        });
+        if is_start && let Some(curve) = self.curves.remove(&first) {
+            self.curves.insert(key.clone(), curve);
+            self.names.insert(name.clone(), (words.clone(), 1));
+        }
     }
 
     /// The name itself, or else with the words that its first curve lacks, or else with a number.

@@ -114,7 +114,9 @@ impl Filter {
                 let rest = COMMAND
                     .captures(line)
                     .map(|found| found.extract::<1>().1[0]);
-                rest.map_or(Part::Nothing, Part::Doubtful)
+                let after_settings = || Some(line.split_once("Namespace(")?.1.rsplit_once(')')?.1);
+                rest.or_else(after_settings)
+                    .map_or(Part::Nothing, Part::Doubtful)
             }
             _ => without_bar(without_place(line)).map_or(Part::Nothing, own_results),
         }
@@ -171,7 +173,10 @@ fn own_results(line: &str) -> Part<'_> {
     let before = &lower[..found.start()];
     if COUNTER.is_match(before) && parts(before).any(is_result) && !before.contains("best") {
         Part::Readable(line[..found.start()].into())
-    } else if parts(before).any(is_result) || lower.split(' ').any(is_evaluation) {
+    } else if parts(before).any(is_result)
+        || lower.split(' ').any(is_evaluation)
+        || parts(&lower).any(|part| part == "test")
+    {
         Part::Doubtful(line)
     } else {
         Part::Nothing

@@ -1,4 +1,5 @@
 mod alone;
+mod first_values;
 mod ignored;
 mod mentions;
 mod names;

@@ -442,6 +442,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     // One short word may follow, as in `loss d` or `accuracy val`.
     let has_result = match words[..] {
         [.., last] if is_result(last) => true,
+        [.., kind, "errors"] => is_split(kind),
         [.., kind, "rate"] => is_result(&format!("{kind}_rate")),
         [.., result, last] => {
             is_result(result)

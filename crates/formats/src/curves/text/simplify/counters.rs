@@ -68,6 +68,13 @@ static OF_OTHERS: LazyLock<Regex> = LazyLock::new(|| {
 /// `[1] epoch 3`, where the first number is a rank or a process.
 static RANK: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^\[ *\d+\]:? *(\[?epoch\b)"));
 
+/// `epoch: -1`, before the training.
+static BEFORE_FIRST: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)^\[?(?:epoch|step|iter|iteration) ?[:= ] *-1\b\]?[,:;|]?"));
+/// `epoch 2 it 100`.
+static IT_AFTER_EPOCH: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\bepoch[ :=]+\d+[ ,|]+)it[ :=]+(\d+[ ,|:])"));
+
 /// A string as R prints it.
 static OF_R: LazyLock<Regex> = LazyLock::new(|| compiled(r#"^\[1\] "(.*)"$"#));
 
@@ -85,6 +92,8 @@ pub(super) fn plain(line: &str) -> String {
         false => line.as_str().into(),
     };
     let line = OF_OTHERS.replace_all(&line, "|");
+    let line = BEFORE_FIRST.replace(&line, "[initial]");
+    let line = IT_AFTER_EPOCH.replace(&line, "${1}iter $2");
     let line = RANK.replace(&line, "$1");
     let line = FRACTION.replace_all(&line, "$1 [$2$3]");
     let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");

@@ -24,6 +24,8 @@ fn only_the_part_of_a_line_that_has_no_results_is_ignored() {
 fn a_result_in_an_ignored_line_gets_a_warning() {
     for line in [
         "Loading model from x.pt ... test accuracy: 0.91",
+        "Restored checkpoint best.pt; test_acc=0.91",
+        "Namespace(lr=0.01, bs=32) test_acc=0.91",
         &format!("test accuracy: 0.91 {}", "ü ".repeat(9_000)),
     ] {
         let mut curves = TextCurves::new(false);
