@@ -273,7 +273,7 @@ impl Handle {
             .iter()
             .filter_map(|one| one.trim_start_matches('+').split_once('='));
         edits.extend(pairs.map(|(name, value)| {
-            Edit::Set(Section::Parameter, name.to_owned(), Some(value.to_owned()))
+            Edit::Set(Section::Parameter, name.to_owned(), Some(value_of(value)))
         }));
         edits.retain(|edit| edit.check().is_ok());
         tracker.create(Kind::Run, edits).await.map(Some)
@@ -344,4 +344,22 @@ fn unquoted(text: &str) -> String {
         .strip_prefix('\'')
         .and_then(|rest| rest.strip_suffix('\''));
     inner.map_or_else(|| text.to_owned(), |inner| inner.replace("''", "'"))
+}
+
+/// What the program gets for the value of an override, which Hydra quotes if it has a space or a comma.
+fn value_of(text: &str) -> String {
+    let inner = ['\'', '"'].into_iter().find_map(|quote| {
+        let inner = text.strip_prefix(quote)?.strip_suffix(quote)?;
+        Some(inner.replace(&format!("\\{quote}"), &quote.to_string()))
+    });
+    inner.unwrap_or_else(|| text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_value_of_an_override_has_no_quotes() {
+        let values = ["'c d'", r"'it\'s'", "\"a,b\"", "['a']"].map(super::value_of);
+        assert_eq!(values, ["c d", "it's", "a,b", "['a']"]);
+    }
 }
