@@ -35,6 +35,8 @@ fn an_environment_that_the_job_takes_from_its_node_gets_a_warning_even_if_it_is_
     for (script, is_warned) in [
         ("#!/bin/sh\n. @/bin/activate", true),
         ("#!@/bin/python", true),
+        ("#!/usr/bin/python3", true),
+        ("#!/bin/sh\n/usr/bin/python3 -V", true),
         ("#!/bin/sh\nexit\nconda activate study", true),
         ("#!/bin/sh\n# . @/bin/activate", false),
     ] {

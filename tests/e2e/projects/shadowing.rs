@@ -85,3 +85,45 @@ fn a_variable_that_the_command_or_the_code_replaces_gets_a_warning() {
         assert_eq!(said.contains("sets FOLD"), is_warned, "{change:?}: {said}");
     }
 }
+
+#[test]
+fn what_a_search_path_has_beside_the_checkout_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let advice = "`--include ../lib`";
+    for (file, variable, entry, expected) in [
+        ("../lib/settings.py", "PYTHONPATH", "../lib", advice),
+        ("../lib/settings/extra.py", "PYTHONPATH", "../lib", advice),
+        ("../lib/sitecustomize.py", "PYTHONPATH", "../lib", advice),
+        ("../lib/plugin.py", "PYTHONPATH", "../lib", advice),
+        ("../lib/other.py", "PYTHONPATH", "../lib", ""),
+        ("../lib.zip", "PYTHONPATH", "../lib.zip", "a file beside"),
+        (
+            "../../far/settings.py",
+            "PYTHONPATH",
+            "../../far",
+            "more than one level",
+        ),
+        (
+            "../lib/libfast.so",
+            "LD_LIBRARY_PATH",
+            "../lib",
+            "../lib/libfast.so",
+        ),
+    ] {
+        let files = [
+            ("t.py", "import settings, six"),
+            ("../lib/six.py", ""),
+            ("../lib/six-1.0.dist-info/RECORD", "six.py,,"),
+            (file, ""),
+        ];
+        let root = checkout(&lab, &files);
+        let line = "--env-mode none true t.py plugin";
+        let said = ran(&node, &root, line, &[(variable, entry)]).said;
+        assert!(
+            said.contains(expected) && said.contains("warning") != expected.is_empty(),
+            "{file}: {said}"
+        );
+        std::fs::remove_dir_all(root.with_file_name("lib")).unwrap();
+    }
+}

@@ -286,6 +286,10 @@ fn empty_variables_and_settings_with_the_name_of_a_system_variable_are_named() {
         ("os.getenv('LANG', 'en')", "LANG", "de_DE.UTF-8", false),
         ("os.getenv('TEMP', 1)", "TEMP", "0.7", true),
         ("os.getenv('TEMP', 1)", "TEMP", "/tmp", false),
+        ("os.getenv('TORCH_HOME')", "TORCH_HOME", "/weights", true),
+        ("if False: import torch", "TORCH_HOME", "/weights", false),
+        ("os.getenv('XDG_DATA_HOME')", "XDG_DATA_HOME", "/sets", true),
+        ("os.getenv('COLUMNS')", "COLUMNS", "age,sex", true),
         ("os.getenv(args.variable)", "MY_SPLIT", "3", true),
         (awk, "FOLD", "2", true),
     ] {

@@ -11,6 +11,7 @@ mod packages;
 mod parameters;
 mod request;
 pub(super) mod sbatch;
+mod search_paths;
 pub(super) mod sweep;
 
 use std::collections::BTreeSet;

@@ -7,7 +7,7 @@ use api::SubmitRequest;
 use types::WORKSPACE_PATH;
 
 use super::included::{normalized, quoted, relative};
-use super::inputs;
+use super::{inputs, search_paths};
 use crate::capture::Capture;
 
 /// Entries of a submitted directory among which an ignored file is looked for.
@@ -160,7 +160,8 @@ pub(super) fn redirect(
         checkout.is_left_out(path) && !is_warned
     };
     let of_code = inputs::warnings_of((&code.root, &start), named.paths.iter().filter(is_new));
-    let of_imports = search_path_warning(&checkout, &start, &named.imported);
+    let lacks = |path: &Path| checkout.is_left_out(path);
+    let of_imports = search_paths::warning((&code.root, &start), request, &named.imported, lacks);
     let absent = named.output_directories.iter().filter(is_new);
     let directories = output_directories(absent, &code.root);
     let of_scripts = of_code.into_iter().chain([of_imports]).flatten();
@@ -200,25 +201,6 @@ fn abridged(warnings: BTreeSet<String>) -> Vec<String> {
         warnings.push(format!("the same holds for {more} more paths"));
     }
     warnings
-}
-
-/// Names a module that the code finds through `PYTHONPATH`, in a directory that is not submitted.
-fn search_path_warning(
-    checkout: &Checkout<'_>,
-    start: &Path,
-    imported: &BTreeSet<String>,
-) -> Option<String> {
-    let search_path = std::env::var_os(SEARCH_PATH)?;
-    std::env::split_paths(&search_path).find_map(|entry| {
-        let directory = normalized(&start.join(entry));
-        let has = |module: &&String| [format!("{module}.py"), format!("{module}/__init__.py")].iter().any(|file| checkout.is_left_out(&directory.join(file)));
-        let module = imported.iter().filter(|module| !module.is_empty()).find(has)?;
-        // Installed packages are part of the environment.
-        let mut entries = directory.read_dir().into_iter().flatten().flatten();
-        let is_installed = entries.any(|entry| entry.file_name().as_encoded_bytes().ends_with(b"-info"));
-        let path = relative(start, &directory);
-        (!is_installed).then(|| format!("the code imports {module} from {path}, which the job will not have: add `--include {}`", quoted(&path)))
-    })
 }
 
 /// The canonical root, and the shell's name for it if that goes through a link.

@@ -52,7 +52,7 @@ fn environment_warnings(
             let inactive =
                 || inactive_warning(root, directory, command, active).filter(|_| is_detected);
             let second = || second_python_warning(root, directory, command, active?);
-            (outside_warning(root, directory, command).or_else(inactive)).or_else(second)
+            (outside_warning(root, directory, command, active).or_else(inactive)).or_else(second)
         });
     Vec::from_iter(
         unused

@@ -95,6 +95,7 @@ pub(crate) fn outside_warning(
     root: &Path,
     working_directory: &str,
     command: &[String],
+    active: Option<&Active>,
 ) -> Option<String> {
     let start = root.join(working_directory);
     let home = std::env::var("HOME").unwrap_or_default();
@@ -114,7 +115,24 @@ pub(crate) fn outside_warning(
         ] => Some((*name).to_owned()),
         _ => None,
     });
-    let name = activated.or(place.map(|place| place.display().to_string()))?;
+    let has_environment = active.is_some_and(|active| {
+        active
+            .python
+            .ancestors()
+            .nth(2)
+            .is_some_and(super::is_environment)
+    });
+    let is_of_system = |word: &&&str| {
+        ["/usr/bin/python", "/usr/local/bin/python", "/bin/python"]
+            .iter()
+            .any(|start| word.trim_start_matches("#!").starts_with(start))
+    };
+    let system =
+        (words.iter().find(is_of_system)).filter(|_| has_environment && !words.contains(&"venv"));
+    let system = system.map(|word| format!("of {}", word.trim_start_matches("#!")));
+    let name = activated
+        .or(place.map(|place| place.display().to_string()))
+        .or(system)?;
     Some(format!(
         "the command uses the environment {name}, which is outside the checkout: the job takes whatever its node has there, and muster neither records nor pins those packages; \
         activate it before `muster run`, and leave it out of the command and its script"

@@ -55,7 +55,7 @@ const INCIDENTAL: &str = "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEME
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "_ PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
     NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS MKL_NUM_THREADS OPENBLAS_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME \
-    LD_LIBRARY_PATH HF_HOME TORCH_HOME MASTER_ADDR MASTER_PORT";
+    LD_LIBRARY_PATH MASTER_ADDR MASTER_PORT";
 const PROVIDED_PREFIXES: [&str; 8] = [
     "MUSTER_",
     "MLFLOW_TRACKING_",
@@ -423,12 +423,13 @@ pub(super) fn is_only_in_shell(name: &str) -> bool {
     let Some(value) = std::env::var_os(name) else {
         return false;
     };
-    // Scripts also use these names for a language and a temperature.
+    // Scripts also use these names for a language, a temperature and a list, or take their files from such a directory.
     let value = value.to_string_lossy();
     let is_setting = match name {
         "LANG" => (2..=3).contains(&value.len()),
         "TEMP" | "TMP" => value.parse::<f64>().is_ok(),
-        _ => false,
+        "COLUMNS" | "LINES" => !value.is_empty() && value.parse::<u32>().is_err(),
+        _ => name.starts_with("XDG_") && name.ends_with("_HOME"),
     };
     let is_provided = PROVIDED.split_ascii_whitespace().any(|known| known == name)
         || name.to_ascii_lowercase().ends_with("_proxy")
