@@ -3,6 +3,8 @@
 const MAX_LINE_BYTES: usize = 200;
 /// Fewer rows may be a printed sample of the data.
 const MIN_ROWS: usize = 3;
+/// The same for rows of several fractions without a counter.
+const MIN_UNCOUNTED_ROWS: usize = 12;
 
 #[derive(Debug, Default)]
 pub(super) struct Unnamed {
@@ -18,27 +20,34 @@ impl Unnamed {
         if self.example.is_some() || line.len() > MAX_LINE_BYTES {
             return;
         }
-        let Some((first, width)) = row(line) else {
+        let Some((first, is_fraction, width)) = row(line) else {
             return;
         };
 
         let last = self.last.replace((first, width));
         let continues = last.is_some_and(|(previous, cells)| {
-            let has_moved = previous < first || width == 0 && previous > first;
-            has_moved && cells == width
+            (is_fraction || previous < first)
+                && (width > 0 || previous.total_cmp(&first).is_ne())
+                && cells == width
         });
         self.rows = if continues { self.rows + 1 } else { 1 };
+        let needed = if is_fraction && width > 0 {
+            MIN_UNCOUNTED_ROWS
+        } else {
+            MIN_ROWS
+        };
         self.example =
-            (self.rows == MIN_ROWS).then(|| String::from_utf8_lossy(line).trim().to_owned());
+            (self.rows >= needed).then(|| String::from_utf8_lossy(line).trim().to_owned());
     }
 }
 
-/// The first number and the count of further cells, if the line is a single fraction, or a counter with numbers and perhaps a last word.
-fn row(line: &[u8]) -> Option<(f64, usize)> {
+/// The first number, whether it is a fraction, and the count of further cells, if the line has only numbers, or a counter, numbers and a last word.
+fn row(line: &[u8]) -> Option<(f64, bool, usize)> {
     let text = std::str::from_utf8(line).ok()?; // Other bytes are no numbers.
     let tensor = text.strip_prefix("tensor(");
     let text = tensor.map_or(Some(text), |rest| rest.split([',', ')']).next())?;
     let mut cells = text
+        .trim_start_matches(['[', '('])
         .split([' ', '\t', '\r', ',', '|'])
         .filter(|cell| !cell.is_empty());
     let first = cells.next()?;
@@ -49,11 +58,15 @@ fn row(line: &[u8]) -> Option<(f64, usize)> {
         cell.bytes()
             .all(|byte| b"0123456789.:eE+-[]()".contains(&byte))
     };
-    let is_row = cells
-        .split_last()
-        .is_none_or(|(_, others)| !first.contains('.') && others.iter().all(is_numeric));
+    let is_row = cells.split_last().is_none_or(|(last, others)| {
+        (!first.contains('.') || is_numeric(last)) && others.iter().all(is_numeric)
+    });
     let has_fraction = |cell: &&str| cell.contains('.') && is_numeric(cell);
-    (is_row && cells.iter().chain([&first]).any(has_fraction)).then_some((number, cells.len()))
+    (is_row && cells.iter().chain([&first]).any(has_fraction)).then_some((
+        number,
+        first.contains('.'),
+        cells.len(),
+    ))
 }
 
 #[cfg(test)]
@@ -74,6 +87,8 @@ mod tests {
             ("N files of 1.5 MB", false),
             ("7 0.N", false),
             ("0.N 0.5", false),
+            ("0.N 0.5\n0.1 0.5\n0.7 0.6\n0.N 0.N", true),
+            ("[N, 0.5]", true),
             ("N", false),
         ] {
             let mut metrics = LineMetrics::default();
