@@ -2,14 +2,15 @@
 
 use super::judge::{DIFFERENT, is_timing, words_of};
 
-const RESULT_STEMS: &str =
-    "pred result score metric sample generat hyp translat submission label answer";
+const RESULT_STEMS: &str = "pred result score metric sample generat hyp translat submission label answer weight coef model";
 const TIME_WORDS: &str = "time took elapsed eta duration runtime s sec secs second seconds ms min minutes h hours pid host id memory mb gb";
 
 pub(super) fn is_result(path: &str) -> bool {
     let words = words_of(path.rsplit('/').next().unwrap_or(path));
     let has_stem = |word: &String| RESULT_STEMS.split(' ').any(|stem| word.starts_with(stem));
-    path.ends_with(".txt") && words.iter().any(has_stem) && !words.iter().any(|word| word == "log")
+    (path.ends_with(".txt") || words == ["model"] || words == ["weights"])
+        && words.iter().any(has_stem)
+        && !words.iter().any(|word| word == "log")
 }
 
 fn is_path(word: &str) -> bool {
@@ -54,6 +55,14 @@ pub(super) fn verdict(original: &str, repeat: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_model_is_a_result_also_as_text_or_without_an_extension() {
+        for path in ["out/weights.txt", "lgb_model.txt", "model"] {
+            assert!(is_result(path), "{path}");
+        }
+        assert!(!is_result("model_log.txt") && !is_result("latest_model"));
+    }
 
     #[test]
     fn a_result_makes_a_text_different_and_a_time_does_not() {
