@@ -36,7 +36,7 @@ pub(crate) use active::{
     second_python_warning,
 };
 pub(crate) use describe::python_for;
-pub(crate) use imports::Code;
+pub(crate) use imports::{Code, starts_programs, starts_shell};
 pub(crate) use live::active_python;
 pub(crate) use shell::Make;
 

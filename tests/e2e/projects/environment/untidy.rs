@@ -16,6 +16,8 @@ fn a_package_that_only_a_pickle_or_a_text_names_is_installed() {
     for script in [
         "import pickle\nprint('got', pickle.loads(b'ctiny\\nversion\\n.'))",
         "import pydoc\nprint('got', pydoc.locate('tiny.version'))",
+        "import os\nos.system('python -c \"print(\\'got\\', __imp\"\"ort__(\\'tiny\\').version)\"')",
+        "from unittest import mock\nprint('got', mock.patch('tiny.version').get_original()[0])",
         "print('got', __import__('TINY'.lower()).version)",
         "exec('import ' + 'tiny')\nprint('got', tiny.version)",
     ] {
@@ -295,6 +297,19 @@ fn the_active_environment_replaces_a_conda_file_that_no_node_can_build() {
         &[("PATH", &path)],
     );
     assert!(job.said.contains("no node has conda"), "{}", job.said);
+    assert!(job.log.contains("got 1.0 1.0"), "{}", job.log);
+}
+
+#[test]
+fn the_active_environment_is_used_if_it_has_all_that_a_conda_file_asks_for() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let file = "channels: [./none]\ndependencies:\n- python\n- tiny=1\n- pip:\n  - extra\n";
+    let root = checkout(&lab, &[("environment.yml", file), ("show.py", SHOW)]);
+    let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+    assert!(job.said.contains("it has all"), "{}", job.said);
     assert!(job.log.contains("got 1.0 1.0"), "{}", job.log);
 }
 

@@ -1,6 +1,7 @@
 //! The environment in which the user runs the code, and what it adds to the project's own list of packages.
 
 mod builds;
+mod conda_file;
 mod locked;
 mod unchosen;
 mod warnings;
@@ -177,10 +178,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     };
     keep_editable(spec, &live, root);
     if spec.kind == EnvironmentKind::Conda {
-        declared.summary +=
-            "; --env-mode live uses the Python packages of your environment instead";
-        declared.warnings.extend(own.warnings.clone());
-        return declared.or_else(own);
+        return conda_file::choose(declared, own, &live);
     }
     locked::add_installed(&mut declared, &live, root);
     choose(declared, own, (active, &live), (root, &needs))
@@ -202,8 +200,7 @@ fn choose(
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes")
         || (spec.requirements.iter()).any(|path| path.ends_with(UNLOCKED_POETRY));
-    let has_its_python = (0..=40)
-        .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
+    let has_its_python = has_python(live, &spec.python);
     let files = String::from_iter(declared.summary.split(',').take(1));
 
     let is_absent = |name: &&String| {
@@ -264,6 +261,10 @@ fn choose(
         .or_else(with_names(declared, imported.iter()))
         .or_else(own)
         .or_else(used)
+}
+
+fn has_python(live: &Live, wanted: &str) -> bool {
+    (0..=40).any(|patch| python_fits(wanted, &format!("{}.{patch}", live.python)) != Some(false))
 }
 
 /// What the files ask for. A constraint counts only if it rules out an installed version.

@@ -166,22 +166,27 @@ impl CondaFile {
     }
 
     fn add(&mut self, item: String) {
-        let end = item
-            .find(['=', '<', '>', '!', ' ', '['])
-            .unwrap_or(item.len());
-        let (name, version) = item.split_at(end);
-        match name {
-            "python" => self.python = plain_version(version),
-            name if OWN_OF_PYTHON.contains(&name) => {
-                self.tools.push(match plain_version(version) {
-                    version if version.starts_with(char::is_numeric) => {
-                        format!("{name}=={version}.*")
-                    }
-                    version => format!("{name}{version}"),
-                })
-            }
+        match split_item(&item) {
+            ("python", version) => self.python = plain_version(version),
+            (name, _) if OWN_OF_PYTHON.contains(&name) => self.tools.push(as_requirement(&item)),
             _ => self.packages.push(item),
         }
+    }
+}
+
+fn split_item(item: &str) -> (&str, &str) {
+    item.split_at(
+        item.find(['=', '<', '>', '!', ' ', '['])
+            .unwrap_or(item.len()),
+    )
+}
+
+/// A dependency in pip's notation.
+pub(super) fn as_requirement(item: &str) -> String {
+    let (name, version) = split_item(item);
+    match plain_version(version) {
+        version if version.starts_with(char::is_numeric) => format!("{name}=={version}.*"),
+        version => format!("{name}{version}"),
     }
 }
 

@@ -11,6 +11,49 @@ const MAX_FILES: usize = 4_000;
 const MAX_FILE_BYTES: u64 = 4 << 20;
 /// What a notebook is run by where it is installed.
 const NOTEBOOKS: &str = "IPython";
+/// The modules of the standard library that load or locate packages.
+const LOADERS: &str =
+    "importlib pickle shelve pydoc pkgutil runpy unittest doctest timeit code site sysconfig";
+const IMPORTS_BY_NAME: [&str; 5] = [
+    "__import__(",
+    "exec(",
+    "dictConfig(",
+    "fileConfig(",
+    "which(",
+];
+/// The calls that pass a command to a shell.
+const SHELL_CALLS: [&str; 6] = [
+    "system(",
+    "popen(",
+    "getoutput(",
+    "getstatusoutput(",
+    "create_subprocess_shell(",
+    "shell=True",
+];
+
+/// Whether a call begins with one of these texts, rather than merely ends with it.
+fn has_call(code: &str, starts: &[&str]) -> bool {
+    let is_of_name = |letter: char| letter.is_alphanumeric() || letter == '_';
+    let mut calls = starts.iter().flat_map(|call| code.match_indices(call));
+    calls.any(|(at, _)| !code[..at].ends_with(is_of_name) && !code[..at].ends_with("platform."))
+}
+
+pub(crate) fn starts_shell(code: &str) -> bool {
+    has_call(code, &SHELL_CALLS)
+}
+
+pub(crate) fn starts_programs(code: &str) -> bool {
+    let others = [
+        "Popen(",
+        "check_call(",
+        "check_output(",
+        "execv",
+        "execl",
+        "spawn",
+        "posix_spawn",
+    ];
+    code.contains("subprocess") || starts_shell(code) || has_call(code, &others)
+}
 
 /// The code that goes along, as far as it can import something.
 #[derive(Clone, Debug, Default)]
@@ -61,14 +104,14 @@ impl Needs {
             }
             self.all.insert(module);
         }
-        // These built-in functions import by name, as that module does.
-        let mut calls = ["__import__(", "exec("]
-            .into_iter()
-            .flat_map(|call| text.match_indices(call));
-        let is_of_name = |letter: char| letter.is_alphanumeric() || "._".contains(letter);
-        if calls.any(|(at, _)| !text[..at].ends_with(is_of_name)) {
+        if starts_programs(text) || has_call(text, &IMPORTS_BY_NAME) {
             self.all.insert("importlib".to_owned());
         }
+    }
+
+    /// Whether the code may use packages or their programs without an import that names them.
+    pub(super) fn may_load_any(&self) -> bool {
+        LOADERS.split(' ').any(|name| self.all.contains(name))
     }
 
     /// Adds what a shell script imports in a here-document or after `-c`, runs with `-m`, or starts from the directory of `python`.

@@ -35,7 +35,7 @@ pub(super) const LIST: &str = "requirements.txt";
 pub(super) struct Live {
     pub(super) python: String,
     executable: String,
-    conda: bool,
+    pub(super) conda: bool,
     /// It is a virtual environment.
     apart: bool,
     /// Modules that were named and are not there.
@@ -214,18 +214,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
     {
         return Err(lacks(name));
     }
-    // These load packages that no import names.
-    let loaders = [
-        "pickle",
-        "importlib",
-        "subprocess",
-        "pydoc",
-        "pkgutil",
-        "runpy",
-    ];
-    let may_load = live.is_dedicated()
-        && !live.packages.is_empty()
-        && loaders.iter().any(|name| needs.all.contains(*name));
+    let may_load = live.is_dedicated() && !live.packages.is_empty() && needs.may_load_any();
     let is_used = live.packages.iter().any(|package| package.used) || !live.unpackaged.is_empty();
     if !is_used && !is_named && !may_load {
         let missing = live.missing.iter().find(|name| !needs.own.contains(*name));

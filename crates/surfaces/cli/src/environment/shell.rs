@@ -85,13 +85,11 @@ fn script(path: &Path) -> String {
 
 /// The paths such as `.venv/bin/python` that Python code starts: whole strings, and the starts of commands for a shell.
 fn started_interpreters(code: &str) -> String {
-    let is_launcher = ["subprocess", "os.system(", "os.exec"]
-        .iter()
-        .any(|call| code.contains(call));
+    let is_launcher = super::starts_programs(code);
     let lines = code.lines().filter(|_| is_launcher);
     let paths = lines.flat_map(|line| {
         let line = line.split('#').next().unwrap_or_default();
-        let is_command = line.contains("system(") || line.contains("shell=True");
+        let is_command = super::starts_shell(line);
         let literals = line.split(['"', '\'']).skip(1).step_by(2);
         literals
             .filter(move |literal| is_command || !literal.contains(' '))
