@@ -8,6 +8,7 @@ mod environment;
 mod file_system;
 mod inputs;
 mod last_checkpoint;
+mod launchers;
 mod listings;
 mod lookups;
 mod places;

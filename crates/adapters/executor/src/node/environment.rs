@@ -15,10 +15,11 @@ use crate::sandbox::protection::Confinement;
 use crate::workspace::start::StartAttempt;
 
 /// Variables of the node that name something on its machine, which a container does not have.
-const MACHINE_VARIABLES: [&str; 17] = [
+const MACHINE_VARIABLES: [&str; 18] = [
     "PATH",
     "HOME",
     "USER",
+    "LOGNAME",
     "SSL_CERT_FILE",
     "SSL_CERT_DIR",
     "REQUESTS_CA_BUNDLE",

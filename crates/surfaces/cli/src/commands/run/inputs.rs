@@ -107,7 +107,7 @@ struct Scan<'a> {
     texts: BTreeSet<PathBuf>,
     /// The extensions of the started scripts that are neither Python nor shell code.
     languages: BTreeSet<String>,
-    /// The first path or expression that depends on the name of the checkout.
+    /// The first part of the code that depends on the name of the checkout, in words.
     use_of_name: Option<String>,
     variables: BTreeSet<String>,
     assigned: BTreeSet<String>,
@@ -153,16 +153,17 @@ pub(super) fn named_by(
         .iter()
         .rfind(|(name, _)| name == "PYTHONPATH");
     scan.add_search_path(given_path.map_or(&search_path, |(_, path)| path));
-    for command in command::commands(request, sweep) {
-        scan.command(&command);
-    }
+    let commands = command::commands(request, sweep);
+    commands.iter().for_each(|command| scan.command(command));
     scan.all_files();
     // A module may define a directory that the script which imports it has used.
     if !scan.anchors.is_empty() || scan.places.len() > 1 {
         scan.all_files();
     }
     let replaced = scan.replaced_variable_warning(request);
-    scan.add_probed_paths(request);
+    for command in commands.iter().take(MAX_PLACES) {
+        scan.add_probed_paths(command, &request.variables);
+    }
     scan.add_matches_of_templates(request);
     scan.add_earlier_models(&request.command);
     scan.add_variables_of_unnamed_code(&request.command);

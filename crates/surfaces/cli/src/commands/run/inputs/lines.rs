@@ -68,7 +68,7 @@ fn is_output_word(word: &str) -> bool {
 
 pub(super) fn has_output_word(text: &str) -> bool {
     let words = Vec::from_iter(text.split(|letter: char| !letter.is_ascii_alphabetic()));
-    // As in `held_out` and `out_of_domain`.
+    // As in `held_out`, `out_of_domain` and `check_output`.
     let is_of_data = |at: usize| {
         let is_any = |word: Option<&&str>, list: &[&str]| {
             word.is_some_and(|word| list.contains(&&*word.to_ascii_lowercase()))
@@ -76,6 +76,7 @@ pub(super) fn has_output_word(text: &str) -> bool {
         words[at].eq_ignore_ascii_case("out")
             && (is_any(words[..at].last(), &["held", "hold", "left", "leave"])
                 || is_any(words.get(at + 1), &["of"]))
+            || words[at] == "output" && is_any(words[..at].last(), &["check", "capture"])
     };
     let has_word = (0..words.len()).any(|at| is_output_word(words[at]) && !is_of_data(at));
     // Without its quotes, `w` is a name.
@@ -156,6 +157,7 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     // Programs create the directory of their data in case they must download it, and keep caches in it.
     has(["load", "read"])
         || opens_to_append(context) && is_table(text)
+        || context.contains(".add(") && context.contains("tar") && !has_output_word(text)
         || super::patterns::reads_directory(context)
         || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()

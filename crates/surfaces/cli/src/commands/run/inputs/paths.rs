@@ -69,8 +69,11 @@ impl Scan<'_> {
         } else if self.is_submitted(&path) {
             self.follow(&path);
             let is_small = |file: Metadata| file.is_file() && file.len() <= MAX_JSON_BYTES;
-            if self.texts.len() < MAX_FILES && path.metadata().is_ok_and(is_small) {
-                self.texts.insert(path.clone());
+            if self.texts.len() < MAX_FILES
+                && path.metadata().is_ok_and(is_small)
+                && self.texts.insert(path.clone())
+            {
+                self.follow_listed_commands(&path);
             }
             if is_listed {
                 self.follow_settings_in(&path);

@@ -240,7 +240,7 @@ impl Scan<'_> {
             && !text.contains([' ', '\\', '^', '$', '(', '{'])
             && fixed.any(|piece| piece.is_some_and(|piece| piece.contains(char::is_alphanumeric)));
         let is_elsewhere = has_output_word(&context.replace(text, ""))
-            || ["rm", "-f", "-rf"].contains(&context)
+            || (context.split(['"', '\''])).any(|word| ["rm", "-f", "-rf"].contains(&word))
             || context.contains("glob(");
         // The name of a match may have such characters too.
         if is_pattern && !is_elsewhere && !text.starts_with('/') && !self.start.join(text).exists()

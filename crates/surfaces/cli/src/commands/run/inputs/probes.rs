@@ -7,7 +7,6 @@ mod values;
 
 use std::path::{Path, PathBuf};
 
-use api::SubmitRequest;
 use formats::weights::is_model;
 
 use self::syntax::{Call, Statement, calls, split, statements};
@@ -20,6 +19,7 @@ use super::source::{extension, source_of};
 use super::templates::{COMPUTED, widest};
 use super::{MAX_FILE_BYTES, MAX_FILES, Scan, normalized, relative};
 
+const MAX_PROBES: usize = 2_000;
 /// These tell whether a file exists, or go on with its content if it does.
 const TESTS: [&str; 6] = [
     "exists", "lexists", "isfile", "is_file", "access", "connect",
@@ -36,6 +36,8 @@ enum Probe {
     Listing,
     /// A search for modules to import.
     Discovery,
+    /// The code takes the name of a directory.
+    Name,
 }
 
 /// Whether the head of a block makes a call in it depend on an option that is not known to be on, as `if args.resume` does.
@@ -106,6 +108,30 @@ fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Pr
             let directory = first?.strip_prefix('[')?.strip_suffix(']')?;
             Some((Probe::Discovery, below(names.values(directory), "*.py")))
         }
+        // These add extensions to the name of their store.
+        "open" if call.receiver.starts_with("dbm") || call.receiver == "shelve" => Some((
+            Probe::Test,
+            joined([path(), vec![String::new(), ".*".to_owned()]], ""),
+        )),
+        "open"
+            if call
+                .arguments
+                .iter()
+                .any(|mode| ["'a+'", "'ab+'", "'a+b'"].contains(mode)) =>
+        {
+            Some((
+                Probe::Test,
+                if call.arguments.len() > 1 {
+                    path()
+                } else {
+                    names.values(call.receiver)
+                },
+            ))
+        }
+        "basename" => Some((Probe::Name, path())),
+        "split" | "rsplit" if first.is_some_and(|text| text == "'/'" || text.ends_with(".sep")) => {
+            Some((Probe::Name, names.values(call.receiver)))
+        }
         "discover" => Some((Probe::Discovery, below(path(), "test*.py"))),
         name if TESTS.contains(&name) || is_tried_read(call, blocks) => {
             let is_optional = blocks
@@ -122,6 +148,19 @@ fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Pr
         }
         _ => None,
     }
+}
+
+/// The paths whose name a statement takes by an attribute.
+fn named_paths(statement: &str, names: &Names) -> Values {
+    let as_calls = ["name", "stem", "parts"]
+        .iter()
+        .fold(statement.to_owned(), |text, name| {
+            text.replace(&format!(".{name}"), ".name()")
+        });
+    let calls = calls(&as_calls)
+        .into_iter()
+        .filter(|call| call.name == "name");
+    Vec::from_iter(calls.flat_map(|call| names.values(call.receiver)))
 }
 
 /// The probes of one module. It also tells `names` what the module defines.
@@ -144,16 +183,27 @@ fn probes_in(module: &[Statement], names: &mut Names) -> Vec<(Probe, String)> {
                 found.extend(values.into_iter().map(|template| (probe, template)));
             }
         }
+        for path in named_paths(&statement.text, names) {
+            found.push((Probe::Name, path));
+        }
         names.see(statement, &calls);
     }
     found
 }
 
 /// The names that the command and its variables give values.
-fn names_of(request: &SubmitRequest) -> Names {
+fn names_of(command: &[String], variables: &[(String, String)]) -> Names {
     let mut names = Names::default();
-    let fill = |word: &String| types::fill_parameters(word, &request.parameters);
-    let command = Vec::from_iter(request.command.iter().map(fill));
+    let script = command.iter().position(|word| word.ends_with(".py"));
+    let script = script.or_else(|| {
+        Some(
+            command
+                .iter()
+                .position(|word| word == "-m" || word == "-c")?
+                + 1,
+        )
+    });
+    names.arguments = Vec::from_iter(command.iter().skip(script.unwrap_or(0) + 1).cloned());
     for words in command.windows(2) {
         let option = words[0]
             .strip_prefix("--")
@@ -171,14 +221,14 @@ fn names_of(request: &SubmitRequest) -> Names {
             names.give(&word[2..], "True");
         }
     }
-    for (name, value) in &request.variables {
+    for (name, value) in variables {
         names.give(name, value);
     }
     names
 }
 
 impl Scan<'_> {
-    pub(super) fn add_probed_paths(&mut self, request: &SubmitRequest) {
+    pub(super) fn add_probed_paths(&mut self, command: &[String], variables: &[(String, String)]) {
         let is_own = |file: &&PathBuf| {
             self.is_available(file)
                 && file
@@ -191,7 +241,11 @@ impl Scan<'_> {
             .filter(is_own)
             .map(|file| (file, source_of(file)));
 
-        let (mut names, mut modules) = (names_of(request), Vec::new());
+        let (mut names, mut modules) = (names_of(command, variables), Vec::new());
+        let inline = command
+            .windows(3)
+            .find(|words| words[0].contains("python") && words[1] == "-c");
+        modules.extend(inline.map(|words| ("-c".to_owned(), statements(&words[2]))));
         for (file, (kind, text)) in sources {
             if formats::settings::is_settings(&file.to_string_lossy()) {
                 for (name, value) in text.lines().filter_map(|line| line.split_once([':', '='])) {
@@ -215,8 +269,11 @@ impl Scan<'_> {
                 probes.extend(probes_in(module, &mut names));
             }
         }
-        for (probe, template) in probes.into_iter().take(MAX_FILES) {
-            self.add_probe(probe, template.trim_start_matches("./"));
+        for (probe, template) in probes.into_iter().take(MAX_PROBES) {
+            match probe {
+                Probe::Name => self.see_name_of(&template),
+                _ => self.add_probe(probe, template.trim_start_matches("./")),
+            }
         }
     }
 
@@ -231,6 +288,7 @@ impl Scan<'_> {
 
         let found = if has_directory
             || is_fixed(template)
+            || probe == Probe::Test && first == name && template.contains(char::is_alphanumeric)
             || probe == Probe::Discovery && !template.contains(COMPUTED)
         {
             paths_matching(&self.start, &widest(template))
@@ -268,7 +326,7 @@ impl Scan<'_> {
             Probe::Listing => path.parent().is_some_and(|parent| {
                 has_output_word(&relative(&self.code.root, parent)) || self.written.contains(parent)
             }),
-            Probe::Discovery => true,
+            Probe::Discovery | Probe::Name => true,
         };
         let is_near = self
             .code

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::Scan;
 use super::lines::{identifier, joined_paths, levels_above, with_literal_separators};
 use crate::commands::run::included::{normalized, relative};
+use crate::environment::{starts_programs, starts_shell};
 
 const DOTENV_READERS: [&str; 5] = [
     "load_dotenv(",
@@ -18,7 +19,7 @@ const DOTENV_READERS: [&str; 5] = [
 const DOTENV_PACKAGES: [&str; 5] = ["dotenv", "rootutils", "pyrootutils", "dynaconf", "environs"];
 
 /// Whether a string in this line is a command for a shell, rather than advice that names a script.
-fn is_command(literal: &str, line: &str) -> bool {
+pub(super) fn is_command(literal: &str, line: &str) -> bool {
     const PROGRAMS: [&str; 9] = [
         "python",
         "python3",
@@ -31,9 +32,7 @@ fn is_command(literal: &str, line: &str) -> bool {
         "srun",
     ];
     let program = literal.split_whitespace().find(|word| !word.contains('='));
-    let starts_program = ["os.system(", "os.popen(", "shell=True"]
-        .iter()
-        .any(|call| line.contains(call))
+    let starts_program = starts_shell(line)
         || program.is_some_and(|program| PROGRAMS.contains(&program)) && !line.contains("print(");
     literal.contains(' ') && starts_program
 }
@@ -270,7 +269,7 @@ impl Scan<'_> {
             self.follow_import(directory, statement);
         }
         self.note_dotenv_call(directory, line);
-        self.see_query_of_name(directory, line);
+        self.see_test_of_place(line);
         self.output_directories.see_line(line);
         self.add_paths_of_anchors(line);
         let line = &with_literal_separators(line);
@@ -301,6 +300,10 @@ impl Scan<'_> {
             self.add_matches(directory, root, line, before, literal);
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
+            }
+            if literal.contains("printenv") && starts_programs(line) {
+                self.variables
+                    .extend(super::variables::bare_names_in_shell(line));
             }
             if ["import_module(", "run_module(", "__import__("]
                 .iter()

@@ -6,6 +6,8 @@ use super::Scan;
 use super::lines::{has_output_word, identifier};
 use super::paths::is_in_environment_or_git;
 use super::patterns::{entries_of, in_any_case};
+use super::python::is_command;
+use super::source::extension;
 use crate::commands::run::included::{normalized, relative};
 
 /// What scripts write for the directory in which they start.
@@ -68,6 +70,17 @@ impl Scan<'_> {
                     }
                 }
             }
+        }
+    }
+
+    /// Reads a list of commands, such as `jobs.txt`, that the code may start one by one.
+    pub(super) fn follow_listed_commands(&mut self, path: &Path) {
+        if self.files.iter().any(|file| file == path) || ["md", "rst"].contains(&extension(path)) {
+            return;
+        }
+        let text = formats::text::read(path).unwrap_or_default(); // Then it lists none.
+        for line in text.lines().filter(|line| is_command(line, "")) {
+            self.shell_line(&self.start.clone(), line);
         }
     }
 

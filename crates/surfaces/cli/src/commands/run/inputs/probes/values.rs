@@ -58,6 +58,27 @@ fn literal(expression: &str) -> Option<&str> {
     text.strip_suffix('\'').filter(|text| !text.contains('\''))
 }
 
+fn parent(path: &str) -> String {
+    match path.rsplit_once('/') {
+        _ if path.ends_with(COMPUTED) => COMPUTED.to_string(),
+        _ if path.ends_with('.') => format!("{path}/.."),
+        Some((parent, _)) => parent.to_owned(),
+        None => ".".to_owned(),
+    }
+}
+
+fn file_name(path: &str) -> String {
+    let name = path.rsplit('/').next().filter(|name| !name.ends_with('.'));
+    name.map_or(COMPUTED.to_string(), str::to_owned)
+}
+
+fn without_extension(path: &str) -> String {
+    let stem = path
+        .rsplit_once('.')
+        .filter(|(_, extension)| !extension.contains('/'));
+    stem.map_or(path, |(stem, _)| stem).to_owned()
+}
+
 /// The name and the value in `name = value` or `name: type = value`.
 fn assignment(text: &str) -> Option<(&str, &str)> {
     let [target, value] = split(text, "=")[..] else {
@@ -74,6 +95,8 @@ fn assignment(text: &str) -> Option<(&str, &str)> {
 pub(super) struct Names {
     /// The command's options, which override all else.
     given: BTreeMap<String, Values>,
+    /// The arguments of the script.
+    pub(super) arguments: Vec<String>,
     /// Defaults, settings, attributes and constants of any module, by the last part of their name.
     shared: BTreeMap<String, Values>,
     /// The arguments of calls, by the function and their position or keyword.
@@ -157,6 +180,10 @@ impl Names {
 
     fn see_call(&mut self, call: &Call<'_>) {
         let option = (call.arguments.iter()).find_map(|text| literal(text)?.strip_prefix("--"));
+        let first = call.arguments.first().and_then(|text| literal(text));
+        if let Some(name) = first.filter(|_| call.name == "add_argument" && option.is_none()) {
+            self.share(name, self.positional_arguments());
+        }
         for (at, text) in call.arguments.iter().enumerate() {
             let position = at.to_string();
             let (key, value) = assignment(text).unwrap_or((&position, text));
@@ -168,6 +195,20 @@ impl Names {
                 add(self.passed.entry(key).or_default(), values);
             }
         }
+    }
+
+    fn positional_arguments(&self) -> Values {
+        let before = [""]
+            .into_iter()
+            .chain(self.arguments.iter().map(String::as_str));
+        let is_plain =
+            |(before, word): &(&str, &String)| !before.starts_with('-') && !word.starts_with('-');
+        Vec::from_iter(
+            before
+                .zip(&self.arguments)
+                .filter(is_plain)
+                .map(|(_, word)| word.clone()),
+        )
     }
 
     /// Whether an option or a setting may be true.
@@ -242,25 +283,64 @@ impl Names {
         if expression == "True" {
             return Some(vec![expression.to_owned()]);
         }
-        if let Some(path) = expression.strip_suffix(".parent") {
-            return self.parent_of(path);
+        if let Some((value, index)) = expression
+            .strip_suffix(']')
+            .and_then(|rest| rest.rsplit_once('['))
+        {
+            return self.indexed(value, index);
         }
-        if let Some(rest) = expression.strip_suffix("']") {
-            return self.shared(rest.rsplit('\'').next()?);
-        }
-        let local = self.local.get(expression).map(|(_, values)| values.clone());
-        local.or_else(|| self.shared(expression.rsplit('.').next()?))
+        let (owner, name) = expression.rsplit_once('.').unwrap_or(("", expression));
+        let of_path = match name {
+            "parent" => self.mapped(owner, parent),
+            "name" => self.mapped(owner, file_name),
+            "stem" => self.mapped(owner, |path| without_extension(&file_name(path))),
+            _ => None,
+        };
+        let local = || self.local.get(expression).map(|(_, values)| values.clone());
+        of_path.or_else(local).or_else(|| self.shared(name))
     }
 
-    fn parent_of(&self, expression: &str) -> Option<Values> {
-        let parent = |path: &String| match path.rsplit_once('/') {
-            _ if path.ends_with(COMPUTED) => COMPUTED.to_string(),
-            _ if path.ends_with('.') => format!("{path}/.."),
-            Some((parent, _)) => parent.to_owned(),
-            None => ".".to_owned(),
-        };
+    /// For `value[index]`.
+    fn indexed(&self, value: &str, index: &str) -> Option<Values> {
+        if let Some(key) = literal(index) {
+            return self.shared(key);
+        }
+        if let Some(count) = index.strip_prefix(":-") {
+            let count: usize = count.parse().ok()?; // It may be computed.
+            return self.mapped(value, |path| {
+                let rest = path.get(..path.len().saturating_sub(count));
+                rest.filter(|_| !path.contains(COMPUTED))
+                    .map_or(COMPUTED.to_string(), str::to_owned)
+            });
+        }
+        let index: isize = index.parse().ok()?; // Likewise.
+        if value.ends_with("argv") {
+            let end = self.arguments.len().cast_signed();
+            let at = if index < 0 { end + index } else { index - 1 };
+            return self
+                .arguments
+                .get(at.cast_unsigned())
+                .map(|word| vec![word.clone()]);
+        }
+        if let Some(path) = value.strip_suffix(".parents") {
+            return self.mapped(path, |path| {
+                (0..index.min(8)).fold(parent(path), |path, _| parent(&path))
+            });
+        }
+        let call = calls(value)
+            .into_iter()
+            .find(|call| call.whole == value && index == 0)?;
+        match (call.name, *call.arguments.first()?) {
+            ("splitext", path) => self.mapped(path, without_extension),
+            ("split" | "rsplit", "'.'") => self.mapped(call.receiver, without_extension),
+            _ => None,
+        }
+    }
+
+    /// Changes each value of an expression, if any is known.
+    fn mapped(&self, expression: &str, change: impl Fn(&str) -> String) -> Option<Values> {
         let paths = Some(self.values(expression)).filter(is_known)?;
-        Some(Vec::from_iter(paths.iter().map(parent)))
+        Some(Vec::from_iter(paths.iter().map(|path| change(path))))
     }
 
     fn returned(&self, call: &Call<'_>) -> Option<Values> {
@@ -276,7 +356,23 @@ impl Names {
                 [self.values(call.receiver)].into_iter().chain(arguments),
                 "/",
             )),
-            "dirname" => self.parent_of(first?),
+            "dirname" => self.mapped(first?, parent),
+            "basename" => self.mapped(first?, file_name),
+            "with_suffix" => {
+                let stems = self.mapped(call.receiver, without_extension);
+                Some(joined(
+                    [stems.unwrap_or_else(unknown), self.values(first?)],
+                    "",
+                ))
+            }
+            "with_name" => Some(joined(
+                [self.mapped(call.receiver, parent)?, self.values(first?)],
+                "/",
+            )),
+            "replace" => {
+                let (old, new) = (literal(first?)?, literal(call.arguments.get(1)?)?);
+                self.mapped(call.receiver, |path| path.replace(old, new))
+            }
             "format" => Some(self.formatted(call.receiver, &call.arguments)),
             "get" | "getenv" => {
                 let default = || Some(self.values(call.arguments.get(1)?));
@@ -298,7 +394,7 @@ mod tests {
     #[test]
     fn a_path_is_followed_through_names_and_operators() {
         for (code, expected) in [
-            ("o = Path('out'); p = (o / 'a').with_suffix(x)", "?"),
+            ("o = Path('out'); p = (o / 'a.b').with_suffix(x)", "out/a?"),
             (
                 "o = Path('out')\np = o / f'{k:02d}-{args.tag}.json'",
                 "out/?-run.json",

@@ -1,0 +1,95 @@
+//! Inputs of the programs that Python code starts, and paths that it derives from its arguments or its place.
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+const FILES: [(&str, &str); 12] = [
+    (".gitignore", "*.pkl\n*.pt\nbig.txt\nstore.*\njournal"),
+    ("worker.py", "getenv('STUDY_FOLD')"),
+    ("jobs.txt", "python3 worker.py --lr 1\n"),
+    ("data/a.txt", "1"),
+    ("data/big.txt", "1"),
+    ("sets/wine.csv", "1"),
+    ("sets/wine.pkl", "1"),
+    ("sets/wine.csv.pkl", "1"),
+    ("a_b.pt", "1"),
+    ("store.dat", "1"),
+    ("store.dir", "1"),
+    ("journal", "1"),
+];
+
+/// Each case has code, the arguments of its script, and a part of the only warning.
+fn check(cases: &[(&str, &str, &str)]) {
+    let lab = Lab::new();
+    let node = lab.one();
+    let mut wrong = Vec::new();
+    for (code, arguments, expected) in cases {
+        let root = checkout(&lab, &[&FILES[..], &[("t.py", code)]].concat());
+        let line = format!("true t.py {arguments}");
+        let said = ran(&node, &root, line.trim(), &[("STUDY_FOLD", "1")]).said;
+        if !said.contains(expected) || said.contains("warning") == expected.is_empty() {
+            wrong.push(format!("{code}: {said}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_started_program_is_checked_however_it_is_started() {
+    let (variable, file) = ("--env STUDY_FOLD`", "big.txt");
+    check(&[
+        ("subprocess.getoutput('./worker.py -v')", "", variable),
+        ("print(getstatusoutput('echo $STUDY_FOLD'))", "", variable),
+        ("subprocess.run(['printenv', 'STUDY_FOLD'])", "", variable),
+        ("for job in open('jobs.txt'): os.system(job)", "", variable),
+        ("print(getoutput('cat data/*.txt | wc -l'))", "", file),
+        ("subprocess.check_output(['ls', 'data'])", "", file),
+        ("tarfile.open('a.tar', 'w').add('data')", "", file),
+        ("subprocess.run(['rm', '-f', '*.pt'])", "", ""),
+    ]);
+}
+
+#[test]
+fn a_cache_that_is_named_after_an_argument_is_an_input() {
+    let (table, cache) = ("sets/wine.csv", "--include sets/wine.pkl`");
+    check(&[
+        (
+            "Path(sys.argv[1]).with_suffix('.pkl').exists()",
+            table,
+            cache,
+        ),
+        ("exists(splitext(argv[1])[0] + '.pkl')", table, cache),
+        (
+            "add_argument('set')\nisfile(a.set[:-4] + '.pkl')",
+            table,
+            cache,
+        ),
+        ("exists(argv[1].replace('.csv', '.pkl'))", table, cache),
+        ("exists(f'sets/{Path(argv[1]).stem}.pkl')", table, cache),
+        ("exists(sys.argv[-1] + '.pkl')", table, "wine.csv.pkl`"),
+        ("exists('_'.join(sys.argv[1:]) + '.pt')", "a b", "a_b.pt`"),
+        (
+            "log = open(sys.argv[1], 'a+')",
+            "journal",
+            "--include journal`",
+        ),
+        ("dbm.dumb.open('store')", "", "--include store.dat"),
+        ("exists(sys.argv[1] + '.pt')", "other", ""),
+        ("dump(x, Path(argv[1]).with_suffix('.pkl'))", table, ""),
+    ]);
+}
+
+#[test]
+fn code_that_depends_on_the_place_of_the_checkout_is_warned_of() {
+    let warning = "the name of the checkout";
+    check(&[
+        ("site = Path.cwd().parent.name", "", warning),
+        ("Path(__file__).resolve().parents[1].name", "", warning),
+        ("here = getcwd()\nbasename(dirname(here))", "", warning),
+        ("basename(abspath('..'))", "", warning),
+        ("if '/parent/' in abspath(__file__): pass", "", warning),
+        ("Path(__file__).stem; basename(__file__)", "", ""),
+        ("Path(__file__).parent / args.name", "", ""),
+        ("path = Path.cwd()\nfor path in paths: path.name", "", ""),
+    ]);
+}
