@@ -4,6 +4,8 @@ mod ambiguous;
 mod dates;
 mod units;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use formats::table::{Row, Table};
 use serde_json::Value;
 use types::{DurationMs, ResourceRequest, Timestamp};
@@ -97,24 +99,27 @@ pub(super) fn read_swf(text: &str, columns: &Columns) -> Result<(Vec<Job>, Vec<S
     let are_gpus = columns.iter().any(|(field, _)| field == "num_gpu");
     let per_node = per_node.or((!are_gpus).then_some(CORES_PER_NODE));
     let origin = header("UnixStartTime").unwrap_or(0.0);
-    let mut table = format!("{SWF_HEADER}\n");
+    let mut rows = Vec::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         let fields: Result<Vec<f64>, _> = line
             .split_whitespace()
             .take_while(|field| !field.starts_with(';'))
             .map(str::parse)
             .collect();
-        match fields.as_deref() {
-            Ok([]) => {}
-            // These statuses mark the parts of a job that was swapped out. Another line sums them up.
-            Ok(fields) if fields.len() == 18 && (2.0..=4.0).contains(&fields[10]) => {}
-            Ok(fields) if fields.len() == 18 => table += &swf_row(fields, origin, per_node),
+        match fields {
+            Ok(fields) if [0, 18].contains(&fields.len()) => rows.push(fields),
             _ => {
                 return Err(invalid(format!(
                     "line {number} does not have the 18 numbers of a job"
                 )));
             }
         }
+    }
+    merge_swf_parts(&mut rows);
+    // Empty rows keep the line numbers of errors.
+    let mut table = format!("{SWF_HEADER}\n");
+    for fields in &rows {
+        table.extend((!fields.is_empty()).then(|| swf_row(fields, origin, per_node)));
         table.push('\n');
     }
     let cores = (!are_gpus).then(|| ("cpus".to_owned(), "processors".to_owned()));
@@ -127,6 +132,27 @@ pub(super) fn read_swf(text: &str, columns: &Columns) -> Result<(Vec<Job>, Vec<S
         "SWF has no GPUs; `--columns num_gpu=processors` counts its processors as GPUs.".to_owned()
     }));
     Ok((jobs, warnings))
+}
+
+/// Statuses 2 to 4 mark the parts of a job that was swapped out. Unless another row sums them up, the first part gets their whole time.
+fn merge_swf_parts(rows: &mut [Vec<f64>]) {
+    let is_part = |row: &[f64]| (2.0..=4.0).contains(&row[10]);
+    let whole = rows.iter().filter(|row| !row.is_empty() && !is_part(row));
+    let summed = BTreeSet::from_iter(whole.map(|row| row[0].to_bits()));
+    let mut first_parts = BTreeMap::new();
+    for at in 0..rows.len() {
+        if rows[at].is_empty() || !is_part(&rows[at]) {
+            continue;
+        }
+        let (job, seconds) = (rows[at][0].to_bits(), rows[at][3].max(0.0));
+        let first = *first_parts.entry(job).or_insert(at);
+        if summed.contains(&job) {
+            rows[at].clear();
+        } else if first != at {
+            rows[first][3] = rows[first][3].max(0.0) + seconds;
+            rows[at].clear();
+        }
+    }
 }
 
 /// A job of SWF under [`SWF_HEADER`]. The format writes -1 for what is unknown.

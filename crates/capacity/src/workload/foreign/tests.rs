@@ -34,6 +34,22 @@ fn swf_processors_are_cores_or_gpus_spread_over_nodes() {
 }
 
 #[test]
+fn the_parts_of_a_swapped_out_job_count_once_with_or_without_their_sum() {
+    let row = |start: &str, status: u8| {
+        format!("1 {start} 1 -1 -1 1 100 -1 {status} 3 1 -1 2 -1 -1 -1\n")
+    };
+    let parts = row("10 5 20", 2) + &row("-1 7 40", 3);
+    for text in [row("10 5 60", 1) + &parts, parts] {
+        let jobs = facts(read_swf(&text, &[]).unwrap());
+        assert_eq!(
+            Vec::from_iter(jobs.iter().map(|job| job[1])),
+            [60],
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn known_columns_are_found_and_others_are_named() {
     let text = "job_id,gpu_num,cpu_num,submit_time,start_time,duration,queue\n\
             a,16,64,1970-01-01 08:01:00+08:00,1970-01-01 08:01:30+08:00,7,30\n";
