@@ -321,6 +321,15 @@ test("a copy keeps its project and the typed command, and shows its warnings", a
   expect(node.ask("ls", "--all", "--project", "seg").experiments).toHaveLength(3);
 });
 
+test("a copy keeps the line endings in its command", async ({ page, node }) => {
+  const command = ["echo", "a\r\nb"];
+  const { id } = node.ask("run", "--", ...command);
+  await open(page, `/experiments/${id}`);
+  await confirm(page, "Clone", { Name: "same" });
+  await expect(page).not.toHaveURL(new RegExp(id));
+  expect(node.ask("show", "same").command).toEqual(command);
+});
+
 test("the notice about printed metrics leads to its warnings", async ({ page, node }) => {
   const { id } = node.ask("run", "--", "printf", "loss 0.5\\nloss 0.25\\n");
   await node.ended(id);

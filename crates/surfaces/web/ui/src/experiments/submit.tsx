@@ -36,7 +36,11 @@ function requestOf(form: Form, original?: Detail): Schemas["SubmitRequest"] {
   // Unchanged amounts are left out, so that they keep their exact value and their defaults.
   const amount = (name: string, unit: number, was?: number | null) =>
     text(name) === "" || Number(text(name)) === (was ?? NaN) / unit ? undefined : Math.round(Number(text(name)) * unit);
-  const words = split(text("command"));
+  // A text area changes line endings, so a word that differs only in those is the original's.
+  const plain = (word: string) => word.replace(/\r\n?/g, "\n");
+  const words = split(text("command")).map(
+    (word) => original?.command.find((was) => plain(was) === plain(word)) ?? word,
+  );
   const program = Math.max(
     0,
     words.findIndex((word) => !/^\w+=/.test(word)),
