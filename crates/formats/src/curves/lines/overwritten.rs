@@ -144,11 +144,12 @@ impl Overwritten {
     }
 }
 
-/// The last state of a line with backspaces. They mostly erase all of it, but may erase only a number.
+/// The last state of a line with backspaces. They mostly erase all of it, but may erase only a number or a remark.
 pub(super) fn after_backspaces(line: &str) -> std::borrow::Cow<'_, str> {
     let line = line.trim_end_matches('\u{8}');
     let last = line.rsplit('\u{8}').next().unwrap_or_default();
-    if last.len() == line.len() || last.trim().trim_end_matches('%').parse::<f64>().is_err() {
+    let is_number = last.trim().trim_end_matches('%').parse::<f64>().is_ok();
+    if last.len() == line.len() || !is_number && last.contains(char::is_numeric) {
         return last.into();
     }
     let mut shown = String::new();
@@ -259,6 +260,12 @@ pub(super) mod tests {
                 "{text:?}"
             );
         }
+    }
+
+    #[test]
+    fn backspaces_over_a_remark_leave_the_results_before_it() {
+        let line = "epoch 1 loss 0.5 saving...\u{8}\u{8}\u{8} ok";
+        assert_eq!(Vec::from_iter(LineMetrics::points_in(line)).len(), 1);
     }
 
     #[test]

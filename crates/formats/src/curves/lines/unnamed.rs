@@ -41,15 +41,20 @@ impl Unnamed {
     }
 }
 
+fn is_duration(cell: &str) -> bool {
+    cell.strip_suffix(['h', 'm', 's'])
+        .is_some_and(|count| count.parse::<u32>().is_ok())
+}
+
 /// The first number, whether it is a fraction, and the count of further cells, if the line has only numbers, or a counter, numbers and a last word.
 fn row(line: &[u8]) -> Option<(f64, bool, usize)> {
     let text = std::str::from_utf8(line).ok()?; // Other bytes are no numbers.
     let tensor = text.strip_prefix("tensor(");
     let text = tensor.map_or(Some(text), |rest| rest.split([',', ')']).next())?;
     let mut cells = text
-        .trim_start_matches(['[', '('])
         .split([' ', '\t', '\r', ',', '|'])
-        .filter(|cell| !cell.is_empty());
+        .map(|cell| cell.trim_matches(['[', ']', '(', ')', '%']))
+        .filter(|cell| !["", "-"].contains(cell) && !is_duration(cell));
     let first = cells.next()?;
     let number = first.parse().ok()?; // Most lines start with a word.
 
@@ -89,6 +94,8 @@ mod tests {
             ("0.N 0.5", false),
             ("0.N 0.5\n0.1 0.5\n0.7 0.6\n0.N 0.N", true),
             ("[N, 0.5]", true),
+            ("[0m Ns (N00 5%) 2.0000]", true),
+            ("0m 1s (- 3m 2s) (N00 3%) 1.5", true),
             ("N", false),
         ] {
             let mut metrics = LineMetrics::default();

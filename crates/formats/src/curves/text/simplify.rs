@@ -135,6 +135,19 @@ static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
 static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\.\d+%?)[\s,;|(]+best[ _](?:epoch|step|iter|iteration)[ :=]+\d+")
 });
+/// The same between the line's own counter and its results.
+static BEST_AFTER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(concat!(
+        r"(?-u)(^[ \t\[]*(?:epoch|step|iter\w*)[ :=\[]+\d+(?:/\d+)?[\]\s,]+|\b(?:epoch|step|iter\w*)[ :=\[]+\d+(?:/\d+)?\]?\s*[|;(\[]\s*)",
+        r"best[ _](?:epoch|step|iter|iteration)[ :=]+\d+ ?([|;,)\]])",
+    ))
+});
+/// The name of a run, as in `run=dev` and `test_run_3`.
+static RUN_NAME: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b",
+    )
+});
 /// `time per step 12`, `loss per epoch: 0.5` and `loss per 100 training steps: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -286,6 +299,14 @@ fn with_split_of_phrase(found: &Captures<'_>) -> String {
     }
 }
 
+/// Joins the words of [`RUN_NAME`], so that none is taken for a split.
+fn without_split(found: &Captures<'_>) -> String {
+    match parts(&found[0]).any(is_split) && !is_result(&found[0]) {
+        true => format!("| {} |", String::from_iter(parts(&found[0]))),
+        false => found[0].to_owned(),
+    }
+}
+
 fn complement(found: &Captures<'_>) -> String {
     let (_, [before, whole, name]) = found.extract();
     let whole = if whole == "1" { "one" } else { "hundred" };
@@ -375,6 +396,8 @@ pub(super) fn simplified(line: &str) -> String {
         false => format!("{} per_{}", &found[1], &found[2]),
     });
     let line = PER_UNIT.replace_all(&line, "${1}_per_$2");
+    let line = RUN_NAME.replace_all(&line, without_split);
+    let line = BEST_AFTER_COUNTER.replace(&line, "$1 $2");
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
     let line = BEST_EPOCH.replace(&line, "$1 |");
     let line = DURATION.replace_all(&line, "|$1");

@@ -192,12 +192,15 @@ fn all_values_in(
         let words = without_unit(words, line)
             .filter(|_| count > 1 && before == " ")
             .unwrap_or(words);
-        let own_split = split_in(words, !has_counter && count == 1);
+        let mut own_split = split_in(words, !has_counter && count == 1);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
             && reported.words.iter().filter(|word| is_split(word)).count() < 2
             && (name_of(words, has_counter).is_some()
                 || parts(line).filter(|part| is_split(part)).count() < 2);
+        // The split in `eval time 1s` may be that of this field alone, so it only tells the kind of line.
+        let is_of_other = |_: &mut &str| is_label && has_counter && measures_work(words);
+        (reported.words).extend(own_split.take_if(is_of_other).map(str::to_owned));
         let group = || split_after(split?, (before, words), &written);
         let own_split = own_split.map(|word| (word, is_label));
         split = own_split.or_else(group);
@@ -242,6 +245,11 @@ fn split_in(words: &str, starts_summary: bool) -> Option<&str> {
     let is_record = starts_summary && words.trim_start_matches("new ").starts_with("best ");
     let split = words.split(' ').find(|word| is_split(word));
     split.or(is_record.then_some("best"))
+}
+
+fn measures_work(words: &str) -> bool {
+    let last = parts(words).last().unwrap_or_default();
+    is_among(last, "time duration speed samples examples images size")
 }
 
 /// A name without a value after the last number shows that each value stands before its name.

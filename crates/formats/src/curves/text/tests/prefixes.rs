@@ -27,6 +27,27 @@ const PREFIXES: [&str; 19] = [
 ];
 
 #[test]
+fn another_field_does_not_rename_the_results() {
+    for field in [
+        "| best epoch 1 |",
+        "(best epoch 1)",
+        ", best_epoch: 1,",
+        "| eval time 1.5s |",
+        "| valid samples 200 |",
+        "[exp test_run_3]",
+        "[test_run_3]",
+        "run=dev",
+    ] {
+        let lines = format!("Epoch 2 {field} loss 0.5\nEpoch 3 {field} loss 0.25");
+        assert_eq!(read(&lines), "loss@2=0.5 loss@3=0.25", "{field}");
+    }
+    assert_eq!(
+        read("Epoch 1 | train time 9s | loss 0.5\nEpoch 1 | val time 1s | loss 0.75"),
+        "loss@1=0.5 val/loss@1=0.75"
+    );
+}
+
+#[test]
 fn results_and_headings_are_read_after_any_prefix() {
     let log = |prefix: &str| {
         let lines = "Epoch #\ntrain loss: 0.#1\nValidation:\nacc: 0.#2\nTest result:\nacc: 0.#3";
