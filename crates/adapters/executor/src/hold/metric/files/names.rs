@@ -15,8 +15,8 @@ const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
 const SPLITS_OF_TABLES: [&str; 4] = ["valid", "dev", "testing", "evaluation"];
 
 const MAX_NAMED_OWNERS: usize = 10;
-/// Stands among the named owners for a log of the other format. No directory has this name.
-const OTHER_FORMAT: &str = "/";
+/// A table may have rounded the values of an event file.
+const ROUNDING: f64 = 1e-3;
 
 #[derive(Default)]
 pub(super) struct Names {
@@ -26,6 +26,8 @@ pub(super) struct Names {
     restored: BTreeMap<(String, String), i64>,
     /// For each name, the directory that logged it first and whether it came from events.
     owners: BTreeMap<String, (String, bool)>,
+    /// The first point of each tag, by its directory and whether it came from events. `None` if that curve copies another.
+    firsts: BTreeMap<String, BTreeMap<(String, bool), Option<Scalar>>>,
     /// For each name, the tag that has it.
     tags: BTreeMap<String, String>,
     /// Those with a log in this attempt.
@@ -211,8 +213,34 @@ impl Names {
         above.is_some_and(|above| self.directories.contains(&format!("{above}learn")))
     }
 
+    /// Whether its curve starts as one of the other format does, as with two loggers of one trainer.
+    fn is_copy(&mut self, path: &str, scalar: &Scalar) -> bool {
+        let own = (directory_of(path).to_owned(), is_event_file(path));
+        if self.firsts.len() >= MAX_FILES {
+            return false;
+        }
+        let curves = self.firsts.entry(scalar.tag.clone()).or_default();
+        if let Some(first) = curves.get(&own) {
+            return first.is_none();
+        }
+        let is_same = |other: &Scalar| {
+            let is_far =
+                (other.value - scalar.value).abs() > ROUNDING * scalar.value.abs().max(0.1);
+            other.step == scalar.step && !is_far
+        };
+        let mut others = curves
+            .iter()
+            .filter(|((_, from_events), _)| *from_events != own.1);
+        let is_copy = others.any(|(_, first)| first.as_ref().is_some_and(is_same));
+        curves.insert(own, (!is_copy).then(|| scalar.clone()));
+        is_copy
+    }
+
     /// `None` if a logger of the other format reports the same curve.
     pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
+        if self.is_copy(path, scalar) {
+            return None;
+        }
         let directory = directory_of(path);
         let tag = &scalar.tag;
         let (run, is_split) = run_of(path, tag);
@@ -245,19 +273,19 @@ impl Names {
                 self.note_plain_name(tag);
             }
             let (owner, from_events) = self.owners[&name].clone();
-            if from_events != is_event_file(path) {
-                if self.is_unnamed(OTHER_FORMAT) {
-                    self.collisions.push(format!(
-                        "the metric {name} is read from ./{owner}, which logged it first, and not from {path} (shown once)"
-                    ));
-                }
-                return None;
-            }
-            if owner != directory {
-                let plain = std::mem::replace(&mut name, name_beside(&owner, directory, tag));
-                let own = (directory.to_owned(), is_event_file(path));
-                if self.owners.entry(name.clone()).or_insert(own).0 != directory {
+            let own = (directory.to_owned(), is_event_file(path));
+            if (&owner, from_events) != (&own.0, own.1) {
+                let format = if own.1 { "tensorboard" } else { "csv" };
+                let beside = match owner == directory {
+                    true => format!("{format}/{tag}"),
+                    false => name_beside(&owner, directory, tag),
+                };
+                let plain = std::mem::replace(&mut name, beside);
+                let (holder, from_events) = self.owners.entry(name.clone()).or_insert(own);
+                if holder != directory {
                     name = format!("./{directory}/{tag}").replace("//", "/");
+                } else if *from_events != is_event_file(path) {
+                    name = format!("{format}/{name}");
                 }
                 if self.is_unnamed(&owner) {
                     self.collisions.push(format!(
@@ -382,6 +410,24 @@ mod tests {
             log.contains("loss is that of ./a") && log.contains("acc is that of ./b"),
             "{log}"
         );
+    }
+
+    #[test]
+    fn a_log_of_the_other_format_is_dropped_only_if_it_has_the_same_curve() {
+        let mut names = Names::default();
+        let given = [
+            ("a/x.tfevents", 0.123_456),
+            ("csv/a/metrics.csv", 0.1235),
+            ("a/metrics.csv", 7.0),
+            ("b/metrics.csv", 2.0),
+            ("b/x.tfevents", 2.0),
+            ("csv/a/metrics.csv", 0.1),
+        ]
+        .map(|(path, value)| {
+            let point = names.point(path, &Scalar::new("loss".to_owned(), 0, value));
+            point.map(|point| point.name).unwrap_or_default()
+        });
+        assert_eq!(given, ["loss", "", "csv/loss", "b/loss", "", ""]);
     }
 
     #[test]
