@@ -95,10 +95,12 @@ fn what_an_experiment_leaves_in_shared_memory_is_its_own_and_goes_with_it() {
     assert_eq!(a.logs(&id), "0\nx\n");
     assert!(!Path::new("/dev/shm").join(&name).exists());
 
-    let script =
-        "cd /dev; mkdir shm/a; cd shm; echo 1 | tee a/fit.pt a/scan.png pred.csv torch_1_2";
+    let script = "cd /dev; mkdir shm/a; cd shm; echo 1 | tee a/fit.pt a/scan.png a/scores.csv pred.csv torch_1_2";
     let id = a.submit(&["--", "sh", "-c", script]);
     a.wait_end(&id);
     let page = a.muster(&["show", &id]).success();
-    assert!(page.contains(" a/fit.pt, pred.csv (in /dev/shm"), "{page}");
+    assert!(
+        page.contains(" a/fit.pt, a/scores.csv, pred.csv (in /dev/shm"),
+        "{page}"
+    );
 }

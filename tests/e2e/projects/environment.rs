@@ -309,6 +309,26 @@ fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named(
 }
 
 #[test]
+fn an_edited_settings_file_of_a_package_is_named_and_so_is_an_added_package() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let (node, place) = (builder(&lab, &index), lab.path().join("venv"));
+    let path = environment(&index, &place);
+    let edit = "cd lib/*/site-packages; echo tinyrc,sha256=x,1 >>$(ls tiny-*/RECORD); echo 2 >tinyrc; touch -d tomorrow tinyrc";
+    run(
+        Command::new("sh").args(["-c", edit]).current_dir(&place),
+        "sh",
+    )
+    .success();
+    let root = checkout(&lab, &[("t.py", SHOW), ("requirements.txt", "tiny\nother")]);
+    let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+    assert!(
+        said.contains("tinyrc is edited") && said.contains("(you lack other)"),
+        "{said}"
+    );
+}
+
+#[test]
 fn packages_are_found_without_an_import_statement_in_a_python_file() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -80,6 +80,51 @@ fn a_cache_that_is_named_after_an_argument_is_an_input() {
 }
 
 #[test]
+fn variables_that_a_pattern_selects_are_named() {
+    let variable = "--env STUDY_FOLD`";
+    check(&[
+        (
+            "[k for k in os.environ if re.match(r'^STUDY_', k)]",
+            "",
+            variable,
+        ),
+        ("fnmatch.filter(os.environ, 'STU*')", "", variable),
+        ("for k in os.environ:\n  if '_FOL' in k: pass", "", variable),
+        (
+            "for k in os.environ:\n  if k.lower().startswith('stud'): pass",
+            "",
+            variable,
+        ),
+        ("os.system('env | grep ^STUDY_')", "", variable),
+        ("print('STUD', dict(os.environ))", "", ""),
+    ]);
+}
+
+#[test]
+fn ignored_files_are_named_if_the_node_cannot_notice_their_absence() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let samples = Vec::from_iter((0..17).map(|number| format!("feats/s{number}.npy")));
+    for (code, expected) in [
+        ("filter(exists, load('split.pkl'))", "`--include feats`"),
+        ("listdir('site_' + argv[1])", "--include site_a/2.yaml`"),
+        ("if exists(x): save('feats/s1.npy')", ""),
+    ] {
+        let mut files = Vec::from_iter(samples.iter().map(|path| (path.as_str(), "1")));
+        files.extend([
+            (".gitignore", "*.npy\n*.yaml"),
+            ("feats/.gitkeep", ""),
+            ("site_a/1.json", "1"),
+            ("site_a/2.yaml", "1"),
+            ("t.py", code),
+        ]);
+        let said = ran(&node, &checkout(&lab, &files), "true t.py a", &[]).said;
+        let is_right = said.contains(expected) && said.contains("warning") != expected.is_empty();
+        assert!(is_right, "{code}: {said}");
+    }
+}
+
+#[test]
 fn code_that_depends_on_the_place_of_the_checkout_is_warned_of() {
     let warning = "the name of the checkout";
     check(&[

@@ -57,7 +57,7 @@ impl Handle {
         warnings.extend(self.meaning_warning(id, original, clone).await?);
         warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
             let old = original.argument(name)?;
-            let is_boolean = |text: &str| ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());
+            let is_boolean = |text: &str| types::switch_state(text).is_some() && text.len() > 1;
             if is_boolean(new) && !is_boolean(&old) && !original.has_placeholder(name) {
                 return Some(format!("{name}={new} replaces `{old}`; if --{name} is a switch before a positional argument, give the whole command"));
             }

@@ -23,9 +23,9 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
         .map(words_of)
         .concat();
     let has_outcomes = is_table
-        && words
-            .iter()
-            .any(|word| ["event", "censored", "survival"].contains(&word.as_str()))
+        && words.iter().any(|word| {
+            ["event", "censored", "survival", "submission", "predictions"].contains(&word.as_str())
+        })
         && !words.iter().any(|word| word == "log");
     let read = |text: &str| {
         let mut fields = if is_table { cells(text) } else { leaves(text) }?;

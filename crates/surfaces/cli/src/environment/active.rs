@@ -251,6 +251,15 @@ fn choose(
             .or_else(used);
     }
     (declared.warnings).extend(warnings::added_warning(live, needs, &absent, &files));
+    let added = Vec::from_iter(
+        absent
+            .iter()
+            .filter(|name| **name != "pip")
+            .map(|name| (*name).clone()),
+    );
+    declared
+        .summary
+        .extend((!added.is_empty()).then(|| format!(" (you lack {})", api::abridged(&added))));
     // The list of the environment leaves out pip.
     let has_all = absent.is_empty() && !requirements.contains_key("pip");
     let combine = |own| combination(&declared, own, &conflicts, has_all);

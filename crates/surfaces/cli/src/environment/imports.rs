@@ -213,6 +213,10 @@ impl Code {
         let inside = self.own_modules(root).into_iter().map(str::to_owned);
         needs.own = inside.chain(outside).collect();
         needs.vital.retain(|module| !needs.own.contains(module));
+        // A notebook also runs without it.
+        needs
+            .own
+            .extend((!needs.is_vital(NOTEBOOKS)).then(|| NOTEBOOKS.to_owned()));
         needs
     }
 

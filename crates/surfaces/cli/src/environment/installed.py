@@ -76,12 +76,15 @@ def offered_by(package: Any, name: str) -> set[str]:
 
 
 def edited_file(package: Any) -> str | None:
-    """A source file that differs from what was installed. Only those that are newer than the installation are read."""
+    """A file that differs from what was installed. Only small ones that are newer than the installation are read."""
     rows = [line.rsplit(",", 2) for line in (package.read_text("RECORD") or "").splitlines()]
     root = str(package.locate_file(""))
     try:
         installed_at = next(os.stat(os.path.join(root, row[0])).st_mtime for row in rows if row[0].endswith(".dist-info/RECORD"))
-        for path, digest, _ in (row for row in rows if row[0].endswith(".py") and row[1].startswith("sha256=")):
+        for path, digest, size in (row for row in rows if row[1].startswith("sha256=")):
+            # Installers rewrite these.
+            if path.startswith("..") or ".dist-info/" in path or path.endswith(".pyc") or int(size or 0) > 4 << 20:
+                continue
             if os.stat(os.path.join(root, path)).st_mtime > installed_at:
                 with open(os.path.join(root, path), "rb") as file:
                     if base64.urlsafe_b64encode(hashlib.sha256(file.read()).digest()).decode().rstrip("=") != digest[7:]:

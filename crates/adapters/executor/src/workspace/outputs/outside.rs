@@ -153,6 +153,17 @@ pub(super) fn is_named_like_result(path: &str) -> bool {
         && !is_download(path)
 }
 
+/// Whether more than its extension is typical of a result.
+pub(super) fn has_result_word(path: &str) -> bool {
+    let name = &path[directory_of(path).len()..];
+    let mut words = RESULT_WORDS.split(' ');
+    words.any(|word| !word.starts_with('.') && name.contains(word)) && is_named_like_result(name)
+}
+
+fn is_figure(path: &str) -> bool {
+    [".png", ".pdf"].iter().any(|ending| path.ends_with(ending))
+}
+
 /// Unlike the state of a desktop program, which may be a database or have any name.
 fn is_surely_result(path: &str) -> bool {
     let is_text = [".json", ".jsonl", ".txt"]
@@ -383,12 +394,7 @@ impl Selection {
     ) {
         // Other programs of the account write there too, so only the formats and names that are typical of results count.
         let is_result = |path: &str| {
-            let name = &path[directory_of(path).len()..];
-            let mut words = RESULT_WORDS
-                .split(' ')
-                .filter(|word| !word.starts_with('.'));
-            let has_word = words.any(|word| name.contains(word)) || name.ends_with(".png");
-            is_surely_model(path) || is_table(path) || has_word && is_named_like_result(name)
+            is_surely_model(path) || is_table(path) || has_result_word(path) || is_figure(path)
         };
         let is_in_new_directory = |path: &str| {
             let directory = Path::new(directory_of(path));
@@ -401,7 +407,11 @@ impl Selection {
             let inside = path.get(home.as_os_str().len()..).unwrap_or_default();
             // Programs keep their settings and state in hidden directories.
             if inside.contains("/.") {
-                return may_be_own(inside) && (is_surely_model(inside) || is_surely_result(inside));
+                let is_report = || {
+                    is_figure(inside) && inside.starts_with("/.local/") && is_in_new_directory(path)
+                };
+                return may_be_own(inside)
+                    && (is_surely_model(inside) || is_surely_result(inside) || is_report());
             }
             // Other programs rarely write to the top of a home, except for an editor or a shell.
             let is_at_top = directory_of(inside).is_empty()
@@ -486,6 +496,7 @@ mod tests {
             (".local/share/app/best.pt", true),
             (".app/results.json", true),
             (".app/a.csv", true),
+            (".local/share/study/curve.png", true),
             (".app/state.json", false),
             (".keras/run1/best.keras", true),
             (".keras/models/vgg_tf_kernels.h5", false),

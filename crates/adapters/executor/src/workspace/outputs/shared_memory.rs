@@ -4,7 +4,9 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use super::Selection;
-use super::outside::{BELOW_START, files_in, is_named_like_result, is_surely_model};
+use super::outside::{
+    BELOW_START, files_in, has_result_word, is_named_like_result, is_surely_model,
+};
 use crate::os::beneath;
 
 pub(crate) const SHARED_MEMORY: &str = "/dev/shm";
@@ -15,8 +17,11 @@ const MAX_LIST_BYTES: u64 = 1 << 20;
 /// Call it inside the job's namespaces, once its command has ended.
 pub(crate) fn list_models(temporary: &Path) -> io::Result<()> {
     // Directories there often hold a copy of the samples.
-    let is_result =
-        |path: &str| is_surely_model(path) || !path.contains('/') && is_named_like_result(path);
+    let is_result = |path: &str| match path.contains('/') {
+        _ if is_surely_model(path) => true,
+        true => has_result_word(path) && !path.contains("train") && !path.contains("eval"),
+        false => is_named_like_result(path),
+    };
     let models = files_in(Path::new(SHARED_MEMORY), "", is_result);
     if models.is_empty() {
         return Ok(());

@@ -12,7 +12,7 @@ use formats::weights::is_model;
 use self::syntax::{Call, Statement, calls, split, statements};
 use self::values::{Names, Values, joined};
 use super::earlier::find_below;
-use super::lines::{has_output_word, identifier};
+use super::lines::{has_output_word, identifier, is_output_in};
 use super::paths::is_in_environment_or_git;
 use super::patterns::{deletes, paths_matching};
 use super::source::{extension, source_of};
@@ -322,9 +322,17 @@ impl Scan<'_> {
                     && extension(path) != "log"
                     && !is_model(name.trim_end_matches(".tar"))
             }
-            // The other rules name what a directory of data lacks.
             Probe::Listing => path.parent().is_some_and(|parent| {
-                has_output_word(&relative(&self.code.root, parent)) || self.written.contains(parent)
+                // The other rules name what a directory lacks if the code spells its name.
+                let is_unnamed = || {
+                    path.is_file()
+                        && self.is_submitted(parent)
+                        && !is_output_in(parent, path)
+                        && !path.ancestors().any(|above| self.read.contains(above))
+                };
+                has_output_word(&relative(&self.code.root, parent))
+                    || self.written.contains(parent)
+                    || is_unnamed()
             }),
             Probe::Discovery | Probe::Name => true,
         };

@@ -301,7 +301,7 @@ impl Scan<'_> {
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
             }
-            if literal.contains("printenv") && starts_programs(line) {
+            if literal.contains("env") && starts_programs(line) {
                 self.variables
                     .extend(super::variables::bare_names_in_shell(line));
             }

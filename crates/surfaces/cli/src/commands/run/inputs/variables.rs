@@ -371,17 +371,33 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     let ends = reading.flat_map(|line| line.split(['"', '\'', '}']));
     let suffixes = Vec::from_iter(ends.filter(|end| end.starts_with('_') && is_upper_case(end)));
 
-    let fields = settings_fields(text);
+    let (fields, fragments) = (settings_fields(text), fragments_of_filters(text));
     let is_selected = |name: &String| {
         let name = name.to_ascii_uppercase();
         // `DB__HOST` sets a part of the field `db`.
         let field = name.split("__").next().unwrap_or_default();
         prefixes.iter().any(|prefix| name.starts_with(prefix))
             || suffixes.iter().any(|suffix| name.ends_with(suffix))
+            || fragments.iter().any(|fragment| name.contains(fragment))
             || name.contains("DYNACONF") && text.contains("dynaconf")
             || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
     };
     Vec::from_iter(exported().filter(is_selected))
+}
+
+/// The words, in upper case, of the strings by which a module filters the names of all variables.
+fn fragments_of_filters(text: &str) -> Vec<String> {
+    let lines = Vec::from_iter(text.lines());
+    let lists = |line: &str| {
+        takes_all_variables(line) && (line.contains("for ") || line.contains("filter("))
+    };
+    let starts = (0..lines.len()).filter(|at| lists(lines[*at]));
+    let filters = starts
+        .flat_map(|at| lines[at..].iter().take(3))
+        .filter(|line| super::patterns::is_filter(line));
+    let strings = filters.flat_map(|line| line.split(['"', '\'']).skip(1).step_by(2));
+    let words = strings.flat_map(identifiers).filter(|word| word.len() > 2);
+    Vec::from_iter(words.map(str::to_ascii_uppercase))
 }
 
 /// The words of a shell script that may name a variable without `$`: in arithmetic, a test or another language, or through `${!name}`.
@@ -398,7 +414,10 @@ pub(super) fn bare_names_in_shell(text: &str) -> impl Iterator<Item = String> {
     let words = lines.flat_map(|line| {
         line.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_')
     });
-    words.filter(|word| is_upper_case(word)).map(str::to_owned)
+    words.filter(|word| is_upper_case(word)).flat_map(|word| {
+        let longer = exported().filter(move |name| word.ends_with('_') && name.starts_with(word));
+        longer.chain([word.to_owned()])
+    })
 }
 
 /// The fields of pydantic's settings classes without a prefix. Each is read from the variable of its name.
