@@ -108,7 +108,7 @@ fn ignored_files_are_named_if_the_node_cannot_notice_their_absence() {
     for (code, expected) in [
         ("filter(exists, load('split.pkl'))", "`--include feats`"),
         ("listdir('site_' + argv[1])", "--include site_a/2.yaml`"),
-        ("if exists(x): save('feats/s1.npy')", ""),
+        ("exists(x)\nsave('feats/s1.npy')", ""),
     ] {
         let mut files = Vec::from_iter(samples.iter().map(|path| (path.as_str(), "1")));
         files.extend([
