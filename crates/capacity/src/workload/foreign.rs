@@ -308,7 +308,8 @@ fn jobs_of(
     let scales = units.map(|unit| unit.map_or(1.0, |(_, size)| size));
     let (mut kinds, mut jobs) = (Kinds::default(), Vec::new());
     let mut spread = Spread::default();
-    let instants = INSTANTS.into_iter().filter_map(|field| places[field]);
+    let instants = INSTANTS.into_iter().filter(|field| units[*field].is_none());
+    let instants = instants.filter_map(|field| places[field]);
     let dates = Dates::of(instants.flat_map(|at| table.rows.iter().map(move |row| row.text(at))));
     let rows = table.rows.iter().map(|row| Cells {
         table,
@@ -415,6 +416,9 @@ impl Cells<'_> {
         let number = self
             .row
             .number(at)
+            .filter(|number| {
+                !(self.dates.are_compact && INSTANTS.contains(&field) && *number > 0.0)
+            })
             .map(scaled)
             .or_else(|| {
                 if field == DURATION {

@@ -50,6 +50,21 @@ fn the_parts_of_a_swapped_out_job_count_once_with_or_without_their_sum() {
 }
 
 #[test]
+fn dates_without_separators_are_no_seconds_unless_the_column_says_so() {
+    for (name, first, second, gap_s) in [
+        ("submit", "20260228", "20260301", 86_400),
+        ("submit", "2026022823", "2026030101", 7_200),
+        ("submit", "20260301100000", "20260301100130", 90),
+        ("submit_s", "20260228", "20260301", 73),
+        ("submit", "20260228", "20260290", 62),
+    ] {
+        let text = format!("{name},duration,gpus\n{first},60,1\n{second},60,1\n");
+        let jobs = facts(read_table(&text, &[]).unwrap());
+        assert_eq!(jobs[1][0] - jobs[0][0], gap_s, "{text}");
+    }
+}
+
+#[test]
 fn known_columns_are_found_and_others_are_named() {
     let text = "job_id,gpu_num,cpu_num,submit_time,start_time,duration,queue\n\
             a,16,64,1970-01-01 08:01:00+08:00,1970-01-01 08:01:30+08:00,7,30\n";
