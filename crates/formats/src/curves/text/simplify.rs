@@ -232,9 +232,9 @@ static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 static TEST_ROW: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"^[│ ]+((?:test|val)[_/][0-9a-z_/@]+)[│ ]+(-?[0-9][0-9.e+-]*)[│ ]*$")
 });
-/// timm's `Train: 2 [ 10/50`, where the first number is the epoch.
+/// timm's `Train: 2 [ 10/50`, or `Train: [2][10/50`, where the first number is the epoch.
 static UNNAMED_EPOCH: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\btrain: (\d+ \[ *\d+/\d+)"));
+    LazyLock::new(|| compiled(r"(?-u)\btrain: (?:(\d+) |\[(\d+)\] ?)(\[ *\d+/\d+)"));
 /// `Epoch 1: 3/6 Loss`. Before other words, the fraction may count correct samples.
 static BARE_BATCH: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(epoch \d+)[:,]? (\d+/\d+)( +loss\b)"));
@@ -385,7 +385,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = TRAINING_LOGGER.replace_all(&line, "|");
     let line = ABBREVIATION.replace_all(&line, "$1 ");
     let line = TEST_ROW.replace(&line, "$1: $2");
-    let line = UNNAMED_EPOCH.replace(&line, "train epoch $1");
+    let line = UNNAMED_EPOCH.replace(&line, "train epoch $1$2 $3");
     let line = BARE_BATCH.replace(&line, "$1 [$2]$3");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = counters::plain(&HYPHENATED.replace_all(&line, "$1$2 $3$4"));

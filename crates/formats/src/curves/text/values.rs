@@ -169,17 +169,12 @@ fn all_values_in(
             return reported;
         }
         (end, count) = (whole.end(), count + 1);
-        for word in telling_words(before) {
-            // Any word may head a group of results, as in `val: loss 1 | external: loss 2`.
-            let is_label = !written.is_empty() && before.trim_end().ends_with(&format!("{word}:"));
-            if is_split(word) || is_label {
-                // Training is what a plain name means.
-                split = (!word.starts_with("train")).then_some((word, true));
-            }
-            reported
-                .words
-                .extend(written.is_empty().then(|| word.to_owned()));
+        if let Some(word) = split_before(before, !written.is_empty()) {
+            // Training is what a plain name means.
+            split = (!word.starts_with("train")).then_some((word, true));
         }
+        let labels = telling_words(before).filter(|_| written.is_empty());
+        reported.words.extend(labels.map(str::to_owned));
         if best::starts_group(before) && !written.is_empty() {
             (is_best, split) = (true, None);
         } else if before.contains(['|', ')', ';']) {
@@ -240,11 +235,22 @@ fn all_values_in(
     reported
 }
 
-/// At the start of a summary, `best` describes the results after it as a split does.
+/// The split that the text before a name sets.
+fn split_before(text: &str, follows_results: bool) -> Option<&str> {
+    // Any word may head a group of results, as in `val: loss 1 | external: loss 2`.
+    let is_label = |word: &str| follows_results && text.trim_end().ends_with(&format!("{word}:"));
+    telling_words(text)
+        .filter(|word| is_split(word) || is_label(word))
+        .last()
+}
+
+/// At the start of a summary, `best` describes the results after it as a split does, and so does `ema` before an accuracy.
 fn split_in(words: &str, starts_summary: bool) -> Option<&str> {
     let is_record = starts_summary && words.trim_start_matches("new ").starts_with("best ");
     let split = words.split(' ').find(|word| is_split(word));
-    split.or(is_record.then_some("best"))
+    split
+        .or(is_record.then_some("best"))
+        .or(words.starts_with("ema acc").then_some("ema"))
 }
 
 fn measures_work(words: &str) -> bool {

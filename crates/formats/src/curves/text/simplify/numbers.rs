@@ -14,10 +14,10 @@ static PROGRESS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)[\[( ] *\d{1,3}(?:,\d{3})* ?/ ?\d{1,3}(?:,\d{3})+\b"));
 /// It shows that the other commas of its line may be decimal too.
 static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?0,\d\d"));
-/// The separator of `2'934`, or a narrow space in its place. A plain space is certain only as in `step 1 000`.
+/// The separator of `2'934`, or a narrow space in its place. A plain space is certain only as in `step 1 000` and `step 1 500 loss`.
 static DIGIT_SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter|iteration|batch|update|episode|epoch)[ :=]+[0-9]+) (0[0-9]{2})(?-u:\b)",
+        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter|iteration|batch|update|episode|epoch)[ :=]+[0-9]+) (0[0-9]{2})(?-u:\b)|((?:step|iter|iteration)[ :=]+[0-9]{1,3}) ([0-9]{3}(?:: | \| | loss))",
     )
 });
 /// `1.5 x 10^-3`.
@@ -37,7 +37,9 @@ pub(in crate::curves::text) fn plain(line: &str) -> String {
     };
     let mut line = MULTIPLE.replace_all(line, with_exponent).into_owned();
     while DIGIT_SEPARATOR.is_match(&line) {
-        line = DIGIT_SEPARATOR.replace_all(&line, "$1$2$3$4").into_owned();
+        line = DIGIT_SEPARATOR
+            .replace_all(&line, "$1$2$3$4$5$6")
+            .into_owned();
     }
     if DECIMAL_COMMA.is_match(&line) {
         return line;

@@ -27,6 +27,26 @@ const PREFIXES: [&str; 19] = [
 ];
 
 #[test]
+fn counters_in_brackets_or_with_spaces_are_whole_and_an_average_model_has_its_own_names() {
+    for (lines, expected) in [
+        (
+            "Train: [1][5/10]\tloss 0.5\nTrain: [2][5/10]\tloss 0.25",
+            "loss@5=0.5 loss@15=0.25",
+        ),
+        (
+            "step 1 500 loss 0.5\nstep 3 000 loss 0.25",
+            "loss@1500=0.5 loss@3000=0.25",
+        ),
+        (
+            "epoch 1\n * EMA Acc@1 47.5 Acc@5 59.5",
+            "ema_acc@1@1=47.5 ema_acc@5@1=59.5",
+        ),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
+
+#[test]
 fn another_field_does_not_rename_the_results() {
     for field in [
         "| best epoch 1 |",
