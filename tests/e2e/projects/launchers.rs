@@ -3,7 +3,8 @@
 use super::{checkout, ran};
 use crate::harness::Lab;
 
-const FILES: [(&str, &str); 12] = [
+const FILES: [(&str, &str); 13] = [
+    ("runs/a/last.pt", "1"),
     (".gitignore", "*.pkl\n*.pt\nbig.txt\nstore.*\njournal"),
     ("worker.py", "getenv('STUDY_FOLD')"),
     ("jobs.txt", "python3 worker.py --lr 1\n"),
@@ -44,6 +45,8 @@ fn a_started_program_is_checked_however_it_is_started() {
         ("for job in open('jobs.txt'): os.system(job)", "", variable),
         ("print(getoutput('cat data/*.txt | wc -l'))", "", file),
         ("subprocess.check_output(['ls', 'data'])", "", file),
+        ("check_output(['find', '.', '-name', 'b*.txt'])", "", file),
+        ("os.system(\"find . -name 'b*.txt'\")", "", file),
         ("tarfile.open('a.tar', 'w').add('data')", "", file),
         ("subprocess.run(['rm', '-f', '*.pt'])", "", ""),
     ]);
@@ -80,6 +83,22 @@ fn a_cache_that_is_named_after_an_argument_is_an_input() {
 }
 
 #[test]
+fn a_search_from_the_start_directory_finds_ignored_results() {
+    let model = "runs/a/last.pt";
+    check(&[
+        ("Path('.').rglob('last.pt')", "", model),
+        ("glob.glob('**/*.pt', recursive=True)", "", model),
+        (
+            "for _, _, names in os.walk('.'):\n  if 'last.pt' in names: pass",
+            "",
+            model,
+        ),
+        ("os.system('find . -name last.pt')", "", model),
+        ("SKIPPED = ['**/last.pt']", "", ""),
+    ]);
+}
+
+#[test]
 fn variables_that_a_pattern_selects_are_named() {
     let variable = "--env STUDY_FOLD`";
     check(&[
@@ -95,7 +114,12 @@ fn variables_that_a_pattern_selects_are_named() {
             "",
             variable,
         ),
-        ("os.system('env | grep ^STUDY_')", "", variable),
+        ("os.system('env | grep ^STUDY')", "", variable),
+        (
+            "A = 'study'\n[k for k in os.environ if k.startswith(A.upper())]",
+            "",
+            variable,
+        ),
         ("print('STUD', dict(os.environ))", "", ""),
     ]);
 }

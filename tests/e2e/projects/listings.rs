@@ -318,6 +318,18 @@ fn small_files_beside_the_checkout_are_named() {
 }
 
 #[test]
+fn a_file_named_like_the_prefix_of_other_outputs_does_not_hide_them() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = node.submit(&["--", "sh", "-c", "echo w >$TMPDIR/model.pt; echo x >@tmp"]);
+    node.wait_end(&id);
+    let files = node.muster(&["get", &id, "--list"]).success();
+    assert!(files.contains("@tmp/model.pt"), "{files}");
+    let page = node.muster(&["show", &id]).success();
+    assert!(page.contains("@tmp (of the working directory"), "{page}");
+}
+
+#[test]
 fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let lab = Lab::new();
     let node = lab.one();

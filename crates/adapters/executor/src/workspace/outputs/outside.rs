@@ -264,10 +264,13 @@ pub(super) fn files_in(
 
 impl Selection {
     fn add_outside(&mut self, path: &str, found: Found) {
-        if self.candidates.contains_key(path) {
-            self.leave_out_file(&format!(
-                "{path} (of the working directory; a file from outside it has that name)"
-            ));
+        let top = path.split('/').next().unwrap_or(path);
+        for own in [path, top] {
+            if self.candidates.remove(own).is_some() {
+                self.leave_out_file(&format!(
+                    "{own} (of the working directory; a file from outside it has that name)"
+                ));
+            }
         }
         self.add(path, Seen::Entry(found));
     }
@@ -408,7 +411,9 @@ impl Selection {
             // Programs keep their settings and state in hidden directories.
             if inside.contains("/.") {
                 let is_report = || {
-                    is_figure(inside) && inside.starts_with("/.local/") && is_in_new_directory(path)
+                    is_figure(inside)
+                        && !inside.starts_with("/.config/")
+                        && is_in_new_directory(path)
                 };
                 return may_be_own(inside)
                     && (is_surely_model(inside) || is_surely_result(inside) || is_report());

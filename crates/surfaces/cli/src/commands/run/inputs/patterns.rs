@@ -196,7 +196,17 @@ pub(super) fn deletes(line: &str) -> bool {
 
 impl Scan<'_> {
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
+    /// The code may apply it elsewhere, so those among results do not count.
     pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
+        self.add_found(directory, pattern, false);
+    }
+
+    /// The same for a pattern that the code is known to apply in the start directory.
+    pub(super) fn search(&mut self, directory: &Path, pattern: &str) {
+        self.add_found(directory, pattern, true);
+    }
+
+    fn add_found(&mut self, directory: &Path, pattern: &str, is_certain: bool) {
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
         // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
         let is_fixed = below
@@ -224,9 +234,10 @@ impl Scan<'_> {
         }
         let names = found.map(|path| relative(&self.start, &path));
         let names = names.filter(|name| {
-            !name
-                .rsplit_once('/')
-                .is_some_and(|(above, _)| has_output_word(above))
+            is_certain
+                || !name
+                    .rsplit_once('/')
+                    .is_some_and(|(above, _)| has_output_word(above))
         });
         for name in Vec::from_iter(names.take(MAX_FILES)) {
             self.path(directory, &name, "read");
@@ -285,7 +296,7 @@ impl Scan<'_> {
                     .filter(|line| is_filter(line));
                 for line in filters {
                     for name in patterns_of_filter(line) {
-                        self.glob(directory, &format!("{above}{name}"));
+                        self.search(directory, &format!("{above}{name}"));
                     }
                     if let Some(template) = template_of_filter(line) {
                         self.see_template(&format!("{above}{template}"));
@@ -387,7 +398,7 @@ impl Scan<'_> {
                 (false, _) => literal.trim_start_matches("**/").to_owned(),
             };
             if is_known || !is_method || literal.contains(char::is_alphanumeric) {
-                self.glob(directory, &format!("{up}{pattern}"));
+                self.add_found(directory, &format!("{up}{pattern}"), is_known || !is_method);
             }
         }
         // The node cannot notice a missing database, which SQLite creates, nor one of many similar files.

@@ -228,6 +228,19 @@ impl Scan<'_> {
         }
     }
 
+    /// Reads a call of `env` or `find`, whether its words are a list or a string with quotes of its own.
+    fn note_started_tool(&mut self, directory: &Path, line: &str) {
+        if !starts_programs(line) {
+            return;
+        }
+        self.variables
+            .extend(super::variables::bare_names_in_shell(line));
+        let words = line.replace(['"', '\'', '[', ']', ',', '(', ')'], " ");
+        if let Some((_, arguments)) = words.split_once(" find ") {
+            self.shell_line(directory, &format!("find {arguments}"));
+        }
+    }
+
     /// In a line that starts paths at several known directories, each has its own way up.
     fn add_paths_of_anchors(&mut self, line: &str) {
         let is_word = |(at, name): &(usize, &str)| {
@@ -269,6 +282,7 @@ impl Scan<'_> {
             self.follow_import(directory, statement);
         }
         self.note_dotenv_call(directory, line);
+        self.note_started_tool(directory, line);
         self.see_test_of_place(line);
         self.output_directories.see_line(line);
         self.add_paths_of_anchors(line);
@@ -300,10 +314,6 @@ impl Scan<'_> {
             self.add_matches(directory, root, line, before, literal);
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
-            }
-            if literal.contains("env") && starts_programs(line) {
-                self.variables
-                    .extend(super::variables::bare_names_in_shell(line));
             }
             if ["import_module(", "run_module(", "__import__("]
                 .iter()

@@ -204,7 +204,7 @@ impl Scan<'_> {
                 "-iname" => in_any_case(pair[1]),
                 _ => continue,
             };
-            self.glob(&self.start.clone(), &format!("**/{name}"));
+            self.search(&self.start.clone(), &format!("**/{name}"));
         }
         if words.iter().any(|word| ["[", "[[", "test"].contains(word)) {
             let tests = words

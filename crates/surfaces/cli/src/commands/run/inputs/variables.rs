@@ -179,7 +179,14 @@ impl Scan<'_> {
         }
         if modules.iter().any(|text| takes_all_variables(text)) {
             let quoted = modules.iter().flat_map(|text| text.split(['"', '\'']));
-            let quoted: HashSet<_> = quoted.collect();
+            let changes_case = modules
+                .iter()
+                .any(|text| text.contains(".upper(") || text.contains(".lower("));
+            let upper = quoted
+                .clone()
+                .filter(|_| changes_case)
+                .map(str::to_ascii_uppercase);
+            let quoted: HashSet<_> = quoted.map(str::to_owned).chain(upper).collect();
             let has_prefix = |name: &String| {
                 name.split_once('_')
                     .is_some_and(|(start, _)| start.len() > 1 && quoted.contains(start))
@@ -415,7 +422,10 @@ pub(super) fn bare_names_in_shell(text: &str) -> impl Iterator<Item = String> {
         line.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_')
     });
     words.filter(|word| is_upper_case(word)).flat_map(|word| {
-        let longer = exported().filter(move |name| word.ends_with('_') && name.starts_with(word));
+        let longer = exported().filter(move |name| {
+            name.strip_prefix(word)
+                .is_some_and(|rest| word.ends_with('_') || rest.starts_with('_'))
+        });
         longer.chain([word.to_owned()])
     })
 }
