@@ -251,15 +251,7 @@ fn choose(
             .or_else(used);
     }
     (declared.warnings).extend(warnings::added_warning(live, needs, &absent, &files));
-    let added = Vec::from_iter(
-        absent
-            .iter()
-            .filter(|name| **name != "pip")
-            .map(|name| (*name).clone()),
-    );
-    declared
-        .summary
-        .extend((!added.is_empty()).then(|| format!(" (you lack {})", api::abridged(&added))));
+    declared.summary += &lacking_note(&absent);
     // The list of the environment leaves out pip.
     let has_all = absent.is_empty() && !requirements.contains_key("pip");
     let combine = |own| combination(&declared, own, &conflicts, has_all);
@@ -270,6 +262,15 @@ fn choose(
         .or_else(with_names(declared, imported.iter()))
         .or_else(own)
         .or_else(used)
+}
+
+/// A package that only the job has can change what another one does.
+fn lacking_note(absent: &[&String]) -> String {
+    let names = absent.iter().copied().filter(|name| *name != "pip");
+    match api::abridged(&Vec::from_iter(names.cloned())) {
+        names if names.is_empty() => names,
+        names => format!(" (you lack {names})"),
+    }
 }
 
 fn has_python(live: &Live, wanted: &str) -> bool {

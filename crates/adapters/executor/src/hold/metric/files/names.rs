@@ -213,6 +213,25 @@ impl Names {
         above.is_some_and(|above| self.directories.contains(&format!("{above}learn")))
     }
 
+    /// The name of a curve, unless another log has it.
+    fn usual_name(&self, path: &str, tag: &str) -> String {
+        let directory = directory_of(path);
+        let (run, is_split) = run_of(path, tag);
+        let series = self
+            .series_of(directory, tag)
+            .filter(|_| is_event_file(path));
+        match series {
+            Some(series) => format!("{tag}/{series}"),
+            None if self.is_set_of_catboost(directory) => {
+                let is_number = |(_, end): &(&str, &str)| end.parse::<u32>().is_ok();
+                let numbered = tag.rsplit_once(':').filter(is_number);
+                format!("{run}/{}", numbered.map_or(tag, |(plain, _)| plain))
+            }
+            None if is_split && !starts_with_word(tag, run) => format!("{run}/{tag}"),
+            None => tag.to_owned(),
+        }
+    }
+
     /// Whether its curve starts as one of the other format does, as with two loggers of one trainer.
     fn is_copy(&mut self, path: &str, scalar: &Scalar) -> bool {
         let own = (directory_of(path).to_owned(), is_event_file(path));
@@ -241,22 +260,8 @@ impl Names {
         if self.is_copy(path, scalar) {
             return None;
         }
-        let directory = directory_of(path);
-        let tag = &scalar.tag;
-        let (run, is_split) = run_of(path, tag);
-        let series = self
-            .series_of(directory, tag)
-            .filter(|_| is_event_file(path));
-        let mut name = match series {
-            Some(series) => format!("{tag}/{series}"),
-            None if self.is_set_of_catboost(directory) => {
-                let is_number = |(_, end): &(&str, &str)| end.parse::<u32>().is_ok();
-                let numbered = tag.rsplit_once(':').filter(is_number);
-                format!("{run}/{}", numbered.map_or(&**tag, |(plain, _)| plain))
-            }
-            None if is_split && !starts_with_word(tag, run) => format!("{run}/{tag}"),
-            None => tag.clone(),
-        };
+        let (directory, tag) = (directory_of(path), &scalar.tag);
+        let mut name = self.usual_name(path, tag);
         if let Some(earlier) = self
             .earlier_name(directory, scalar)
             .filter(|earlier| *earlier != name)
