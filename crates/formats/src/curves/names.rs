@@ -50,9 +50,15 @@ pub(super) fn is_result(name: &str) -> bool {
     let has_cut_off = name
         .rsplit_once('@')
         .is_some_and(|(_, count)| count.parse::<u8>().is_ok());
-    let is_rate = ["success_rate", "win_rate"]
-        .iter()
-        .any(|rate| name.ends_with(rate));
+    let is_rate = [
+        "success_rate",
+        "win_rate",
+        "classification_rate",
+        "c-index",
+        "c_index",
+    ]
+    .iter()
+    .any(|rate| name.ends_with(rate));
     // Without a split, `errors` mostly counts those of a tool.
     let is_count = name.ends_with("errors") && parts(name).any(is_split);
     (is_count || is_hit_rate || has_cut_off || is_rate || parts(name).any(names_one))
@@ -93,7 +99,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best |(?:success|win).rate|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
+            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best |(?:success|win|classification).rate|c.index|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")

@@ -358,7 +358,11 @@ impl TextCurves {
         let is_indented =
             line.starts_with([' ', '\t']) && !self.follows_result && heading.is_none();
         words.extend(heading.or_else(|| split_field(line).map(str::to_owned)));
-        if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
+        if is_indented
+            && !has_counter
+            && self.epoch.or(self.step).is_none()
+            && !self.lone.has_counted()
+        {
             return Vec::new();
         }
 

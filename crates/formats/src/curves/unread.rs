@@ -555,7 +555,7 @@ mod tests {
         ("Error (n-MPJPE): 25N.7 mm", "252.7"),
         ("epoch N loss 0.5 loss_size 0.N", "0.2"),
         ("k-nn: 0.N", "0.2"),
-        ("C-index: 0.N", "0.2"),
+        ("J-index: 0.N", "0.2"),
         ("purity = 0.N", "0.2"),
         ("Accuracy for class: plane is 49.6 %", "49.6"),
         ("Recall for label: dog was 0.75", "0.75"),

@@ -57,6 +57,11 @@ impl LoneCounters {
         })
     }
 
+    /// Whether the last such line counted.
+    pub(super) const fn has_counted(&self) -> bool {
+        self.last.is_some() && !self.was_skipped
+    }
+
     /// For a point whose line has no counter.
     pub(super) fn see_point(&mut self, curve: &str) {
         if self.was_skipped {

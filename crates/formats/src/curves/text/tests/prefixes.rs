@@ -47,6 +47,23 @@ fn counters_in_brackets_or_with_spaces_are_whole_and_an_average_model_has_its_ow
 }
 
 #[test]
+fn an_indented_result_below_a_counter_and_less_common_names_count() {
+    for (lines, expected) in [
+        (
+            "Iteration: 1\n Loss: 0.5\nIteration: 2\n Loss: 0.25",
+            "loss@1=0.5 loss@2=0.25",
+        ),
+        (
+            "final classification rate: 0.75",
+            "final_classification_rate@0=0.75",
+        ),
+        ("epoch 2 C-index 0.75", "c-index@2=0.75"),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
+
+#[test]
 fn another_field_does_not_rename_the_results() {
     for field in [
         "| best epoch 1 |",
