@@ -125,6 +125,37 @@ fn variables_that_a_pattern_selects_are_named() {
 }
 
 #[test]
+fn the_variables_of_a_file_that_a_shell_script_expands_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (script, is_named) in [
+        ("source configs/$1.params", true),
+        ("for f in configs/*; do . \"$f\"; done", true),
+        ("envsubst <configs/a.params", true),
+        ("eval echo $(cat configs/a.params)", true),
+        ("v=study_fold; n=${v^^}; echo ${!n}", true),
+        (
+            "source $1/bin/activate; eval \"$(conda shell.bash hook)\"",
+            false,
+        ),
+    ] {
+        let files = [("t.sh", script), ("configs/a.params", "N=$STUDY_FOLD")];
+        let said = ran(
+            &node,
+            &checkout(&lab, &files),
+            "true t.sh a",
+            &[("STUDY_FOLD", "1")],
+        )
+        .said;
+        assert_eq!(
+            said.contains("--env STUDY_FOLD"),
+            is_named,
+            "{script}: {said}"
+        );
+    }
+}
+
+#[test]
 fn ignored_files_are_named_if_the_node_cannot_notice_their_absence() {
     let lab = Lab::new();
     let node = lab.one();

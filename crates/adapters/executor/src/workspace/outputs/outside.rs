@@ -411,7 +411,7 @@ impl Selection {
             // Programs keep their settings and state in hidden directories.
             if inside.contains("/.") {
                 let is_report = || {
-                    is_figure(inside)
+                    (is_figure(inside) || inside.ends_with(".txt"))
                         && !inside.starts_with("/.config/")
                         && is_in_new_directory(path)
                 };
@@ -501,6 +501,7 @@ mod tests {
             (".local/share/app/best.pt", true),
             (".app/results.json", true),
             (".app/a.csv", true),
+            (".app/samples.txt", true),
             (".local/share/study/curve.png", true),
             (".app/state.json", false),
             (".keras/run1/best.keras", true),

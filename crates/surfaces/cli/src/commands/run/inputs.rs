@@ -167,6 +167,7 @@ pub(super) fn named_by(
     scan.add_matches_of_templates(request);
     scan.add_earlier_models(&request.command);
     scan.add_variables_of_unnamed_code(&request.command);
+    scan.add_variables_of_expanded_files(&request.command);
     scan.add_variables_of_other_languages();
     scan.add_variables_of_interpreters();
     scan.add_dotenv();

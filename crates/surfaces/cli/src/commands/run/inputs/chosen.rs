@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use super::lines::identifier;
 use super::patterns::entries_of;
 use super::source::{extension, source_of};
 use super::{MAX_FILE_BYTES, MAX_JSON_BYTES, Scan};
 
+const MAX_EXPANDED_FILES: usize = 2_000;
 /// These run the module or the code that their first argument names.
 const LOADERS: [&str; 7] = [
     "import_module(",
@@ -52,7 +54,54 @@ fn starts_unnamed_code(kind: &str, text: &str) -> bool {
         })
 }
 
+/// Whether a line of shell code expands the variables of a file that has a computed name, or any extension.
+fn expands_file(line: &str) -> bool {
+    let words = Vec::from_iter(line.split([' ', '\t', ';']).filter(|word| !word.is_empty()));
+    let is_computed = |path: &str| {
+        path.rsplit('/')
+            .next()
+            .is_some_and(|name| name.contains('$'))
+    };
+    let sources = |pair: &[&str]| ["source", "."].contains(&pair[0]) && is_computed(pair[1]);
+    !line.trim_start().starts_with('#')
+        && (words.windows(2).any(sources)
+            || line.contains("envsubst")
+            || words.contains(&"eval") && line.contains("cat "))
+}
+
 impl Scan<'_> {
+    /// Notes the variables of all small submitted texts, if shell code may expand any of them.
+    pub(super) fn add_variables_of_expanded_files(&mut self, command: &[String]) {
+        let scripts = self
+            .files
+            .iter()
+            .map(|file| source_of(file))
+            .filter(|(kind, _)| *kind != "py");
+        let mut texts = scripts.map(|(_, text)| text).chain([command.join(" ")]);
+        if !texts.any(|text| text.lines().any(expands_file)) {
+            return;
+        }
+        let names = self
+            .code
+            .captured_paths()
+            .filter(|path| !path.starts_with(".git"));
+        let paths = names.map(|path| self.code.root.join(path)).filter(|path| {
+            !["py", "md", "ipynb"].contains(&extension(path))
+                && path
+                    .metadata()
+                    .is_ok_and(|file| file.len() <= MAX_JSON_BYTES)
+        });
+        for path in paths.take(MAX_EXPANDED_FILES) {
+            let text = source_of(&path).1;
+            let uses = text
+                .split('$')
+                .skip(1)
+                .map(|rest| identifier(rest.trim_start_matches('{')));
+            self.variables
+                .extend(uses.filter(|name| name.len() > 1).map(str::to_owned));
+        }
+    }
+
     /// The files with this extension in the directory `below`, which starts at the script's directory or at the start directory.
     fn candidates(&self, directory: &Path, below: &str, kind: &str) -> Vec<PathBuf> {
         let mut places = vec![self.start.join(below), directory.join(below)];

@@ -421,12 +421,14 @@ pub(super) fn bare_names_in_shell(text: &str) -> impl Iterator<Item = String> {
     let words = lines.flat_map(|line| {
         line.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_')
     });
-    words.filter(|word| is_upper_case(word)).flat_map(|word| {
-        let longer = exported().filter(move |name| {
-            name.strip_prefix(word)
-                .is_some_and(|rest| word.ends_with('_') || rest.starts_with('_'))
-        });
-        longer.chain([word.to_owned()])
+    let changes_case = is_indirect && text.contains("^^");
+    let words = words.filter(move |word| is_upper_case(word) || changes_case && word.len() > 1);
+    words.map(str::to_ascii_uppercase).flat_map(|word| {
+        let is_longer = |name: &String| {
+            let rest = name.strip_prefix(&word);
+            rest.is_some_and(|rest| word.ends_with('_') || rest.starts_with('_'))
+        };
+        Vec::from_iter(exported().filter(is_longer).chain([word.clone()]))
     })
 }
 
