@@ -229,8 +229,9 @@ fn verify_compares_the_scalars_that_a_table_of_the_same_name_hides() {
         "shell",
         "printf 'step,loss\\n0,1\\n' > metrics.csv; sleep 0.1"
     ]);
-    let [first, second] =
-        [0.25, 0.5].map(|loss| finished_job(&node, &[], &json!([[table, ["scalar", "tb", loss]]])));
+    // A curve that starts with another point would get a name of its own.
+    let steps = |loss| json!([[table, ["scalar", "tb", 1], ["scalar", "tb", loss]]]);
+    let [first, second] = [0.25, 0.5].map(|loss| finished_job(&node, &[], &steps(loss)));
     let report = lab.path().to_str().unwrap();
     let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
     assert!(

@@ -496,7 +496,6 @@ pub(super) fn listed(paths: &[String]) -> Option<String> {
 mod tests {
     #[test]
     fn only_own_models_and_results_are_named_in_the_hidden_directories_of_a_home() {
-        let home = tempfile::tempdir().unwrap();
         let files = [
             (".local/share/app/best.pt", true),
             (".app/results.json", true),
@@ -509,15 +508,17 @@ mod tests {
             (".config/editor/model.png", false),
             (".local/lib/site-packages/a.pth", false),
         ];
-        for (name, _) in files {
+        // One at a time, since a warning has room for only a few names.
+        for (name, is_named) in files {
+            let home = tempfile::tempdir().unwrap();
             let path = home.path().join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, "1").unwrap();
+            let mut selection = super::Selection::default();
+            selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
+            let said = selection.left_out.concat();
+            assert_eq!(said.contains(name), is_named, "{name}");
         }
-        let mut selection = super::Selection::default();
-        selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
-        let said = selection.left_out.concat();
-        assert_eq!(files.map(|(name, _)| (name, said.contains(name))), files);
     }
 
     #[test]
