@@ -1,17 +1,33 @@
-//! The members of ZIP archives.
+//! The content of ZIP archives and gzip files.
 
 use std::io::{self, Read, Seek};
+
+/// The content of a gzip file.
+pub fn gunzipped(file: impl Read) -> impl Read {
+    flate2::read::MultiGzDecoder::new(file)
+}
 
 /// The size and CRC-32 of every member that is not JSON, in ascending order.
 ///
 /// # Errors
 /// The file is no ZIP archive, or cannot be read.
 pub fn checksums(file: impl Read + Seek) -> io::Result<Vec<(u64, u32)>> {
+    checksums_where(file, |name| !name.ends_with(".json"))
+}
+
+/// The size and CRC-32 of the members whose names pass a test, in ascending order.
+///
+/// # Errors
+/// The file is no ZIP archive, or cannot be read.
+pub fn checksums_where(
+    file: impl Read + Seek,
+    is_wanted: impl Fn(&str) -> bool,
+) -> io::Result<Vec<(u64, u32)>> {
     let mut archive = zip::ZipArchive::new(file)?;
     let mut all = Vec::new();
     for index in 0..archive.len() {
         let member = archive.by_index_raw(index)?;
-        if !member.name_raw().ends_with(b".json") {
+        if is_wanted(member.name()) {
             all.push((member.size(), member.crc32()));
         }
     }

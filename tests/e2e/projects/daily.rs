@@ -616,6 +616,42 @@ fn verify_fails_on_other_predictions_in_a_text_file_but_not_on_another_duration(
 }
 
 #[test]
+fn verify_compares_the_content_of_compressed_results() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"
+import gzip, sys, time, zipfile
+print("step 1 loss 0.5")
+path, member, varies = sys.argv[1:]
+text = f"id,dice\n1,0.{time.time_ns() if varies == 'content' else 5}\n".encode()
+if path.endswith(".gz"):
+    with gzip.GzipFile(path, "wb", mtime=time.time_ns() % 10**9) as file:
+        file.write(text)
+else:
+    with zipfile.ZipFile(path, "w") as archive:
+        archive.writestr(member, text)
+        archive.writestr("data", str(time.time_ns()))
+"#;
+    let root = checkout(&lab, &[("t.py", script)]);
+    for (arguments, code) in [
+        ("mask.nii.gz - content", 3),
+        ("mask.nii.gz - time", 0),
+        ("scores.csv.gz - content", 3),
+        ("scores.csv.gz - time", 0),
+        ("train.log.gz - content", 0),
+        ("submission.zip test.csv content", 3),
+        ("submission.zip test.csv time", 0),
+        ("ppo.zip policy.pth content", 3),
+        ("logs.zip train.csv content", 0),
+    ] {
+        let job = ran(&node, &root, &format!("python3 t.py {arguments}"), &[]);
+        let mut command = node.client(&["verify", &job.id]);
+        let report = super::run(command.current_dir(lab.path()), "muster verify");
+        assert_eq!(report.code, code, "{arguments}: {report:?}");
+    }
+}
+
+#[test]
 fn a_parameter_that_does_not_reach_the_codes_own_setting_gets_a_warning() {
     let lab = Lab::new();
     let node = lab.one();

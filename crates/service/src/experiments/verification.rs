@@ -157,9 +157,11 @@ impl Handle {
         metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));
         let statuses = outputs(&one.statuses, &other.statuses, limits);
         let mut outputs = outputs(&one.files, &other.files, limits);
-        leave_out_incidental(&original.spec, &mut outputs);
-        self.compare_tables(&original.spec, &mut outputs).await?;
-        self.compare_archives(&mut outputs).await?;
+        let mut spec = (*original.spec).clone();
+        spec.fill_paths();
+        leave_out_incidental(&spec, &mut outputs);
+        self.compare_tables(&spec, &mut outputs).await?;
+        self.compare_archives(&spec, &mut outputs).await?;
         outputs.extend(media::judged(&one.media, &other.media, limits));
         outputs.extend(
             statuses

@@ -1,13 +1,13 @@
 //! Which output files a verification compares, and how.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
 use std::path::Path;
 
 use api::VerifiedOutput;
 use formats::events::{EventReader, Scalar, is_event_file};
 use formats::table::Table;
 use state_machine::Experiment;
-use tokio::io::AsyncReadExt as _;
 use types::ExperimentSpec;
 
 use super::judge::{DIFFERENT, IN_FILE, Key, LEFT_OUT, Points};
@@ -23,6 +23,24 @@ type Files = BTreeMap<Key, String>;
 /// Largest JSON or CSV file that is compared by its values.
 const MAX_TABLE_BYTES: u64 = 4 << 20;
 
+/// A compressed file is judged as its content would be.
+fn content_path(path: &str) -> &str {
+    path.strip_suffix(".gz").unwrap_or(path)
+}
+
+pub(super) fn is_checkpoint(spec: &ExperimentSpec, path: &str) -> bool {
+    let directory = &spec.policy.checkpoint_directory;
+    !directory.is_empty() && Path::new(path).starts_with(directory)
+}
+
+/// None if the file is unreadable, too large or no text.
+fn small_text(file: impl Read) -> Option<String> {
+    let mut bytes = Vec::new();
+    let length = file.take(MAX_TABLE_BYTES + 1).read_to_end(&mut bytes);
+    let is_read = length.is_ok_and(|length| length as u64 <= MAX_TABLE_BYTES);
+    formats::text::decode(&bytes).into_iter().find(|_| is_read)
+}
+
 impl Handle {
     /// Judges the JSON, CSV and result files that differ by their values, except for checkpoints and `metrics.csv`.
     pub(super) async fn compare_tables(
@@ -30,21 +48,22 @@ impl Handle {
         spec: &ExperimentSpec,
         outputs: &mut [VerifiedOutput],
     ) -> Result<(), ServiceError> {
-        let read = async |hash: &str| {
-            let Ok(hash) = hash.parse() else {
-                return Ok(None);
-            };
-            let (length, mut file) = self.read_blob(hash).await?;
-            let mut bytes = Vec::new();
-            let is_read = length <= MAX_TABLE_BYTES && file.read_to_end(&mut bytes).await.is_ok();
-            Ok::<_, ServiceError>(formats::text::decode(&bytes).into_iter().find(|_| is_read))
-        };
-        let checkpoint = &spec.policy.checkpoint_directory;
         for output in outputs {
-            let is_checkpoint =
-                !checkpoint.is_empty() && Path::new(&output.path).starts_with(checkpoint);
+            let path = content_path(&output.path);
+            let is_compressed = path != output.path;
+            let read = async |hash: &str| {
+                let Ok(hash) = hash.parse() else {
+                    return Ok(None);
+                };
+                let file = self.read_blob(hash).await?.1.into_std().await;
+                let text = tokio::task::spawn_blocking(move || match is_compressed {
+                    true => small_text(formats::archive::gunzipped(file)),
+                    false => small_text(file),
+                });
+                Ok::<_, ServiceError>(text.await.into_iter().flatten().next())
+            };
             let is_left_out = output.verdict == LEFT_OUT;
-            let is_text = is_left_out && texts::is_result(&output.path);
+            let is_text = is_left_out && texts::is_result(path);
             // With steps, its values are compared as metrics, with their tolerances.
             let is_log = |text: &str| {
                 let has_steps =
@@ -52,15 +71,15 @@ impl Handle {
                 is_left_out && Path::new(&output.path).ends_with("metrics.csv") && has_steps()
             };
             if ![DIFFERENT, LEFT_OUT].contains(&output.verdict.as_str())
-                || !is_text && !tables::is_readable(&output.path)
-                || is_left_out && is_checkpoint
+                || !is_text && !tables::is_readable(path)
+                || is_left_out && is_checkpoint(spec, path)
             {
                 continue;
             }
             let verdict = match (read(&output.original).await?, read(&output.repeat).await?) {
                 (Some(original), _) if is_log(&original) => None,
                 (Some(original), Some(repeat)) if is_text => texts::verdict(&original, &repeat),
-                (Some(original), Some(repeat)) => tables::verdict(&output.path, &original, &repeat),
+                (Some(original), Some(repeat)) => tables::verdict(path, &original, &repeat),
                 // It is missing or too large, so nothing shows that only its times differ.
                 _ => Some(DIFFERENT),
             };
@@ -444,13 +463,10 @@ fn without_own_times(directory: &str, job: &Experiment) -> String {
 
 /// Files that nobody named include logs and checkpoints, which hold times. Where those differ, they do not decide the verdict.
 pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [VerifiedOutput]) {
-    const WITH_TIMES: [&str; 13] = [
-        "out", "err", "db", "sqlite", "wandb", "lock", "pid", "prof", "pdf", "zip", "gz", "tar",
-        "xml",
+    const WITH_TIMES: [&str; 12] = [
+        "out", "err", "db", "sqlite", "wandb", "lock", "pid", "prof", "pdf", "zip", "tar", "xml",
     ];
-    let mut spec = spec.clone();
-    spec.fill_paths();
-    let (named, checkpoint) = (&spec.outputs.paths, &spec.policy.checkpoint_directory);
+    let named = &spec.outputs.paths;
     let is_in =
         |path: &str, ancestor: &str| !ancestor.is_empty() && Path::new(path).starts_with(ancestor);
     for output in outputs
@@ -458,12 +474,12 @@ pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [Verifie
         .filter(|output| output.verdict == DIFFERENT)
     {
         let path = output.path.as_str();
-        let extension = Path::new(path)
+        let content = content_path(path);
+        let extension = Path::new(content)
             .extension()
             .and_then(|extension| extension.to_str());
-        let is_data = holds(path) == "model"
-            || path.ends_with(".pth.tar")
-            || holds(path) == "file"
+        let is_data = holds(content) == "model"
+            || holds(content) == "file"
                 && extension.is_some_and(|extension| !WITH_TIMES.contains(&extension));
         let of_child = path
             .strip_prefix("run ")
@@ -473,7 +489,7 @@ pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [Verifie
         let is_selected = !named.is_empty();
         // scikit-learn's diagram and MLflow's description of a model have ids in them.
         let has_ids = path.ends_with("/estimator.html") || path.ends_with("/MLmodel");
-        if has_ids || !is_named && (is_in(path, checkpoint) || !is_data && !is_selected) {
+        if has_ids || !is_named && (is_checkpoint(spec, path) || !is_data && !is_selected) {
             LEFT_OUT.clone_into(&mut output.verdict);
         }
     }
