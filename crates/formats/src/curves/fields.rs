@@ -63,11 +63,16 @@ fn step_of(text: &str) -> Option<i64> {
 
 /// Strips quotes, punctuation and wrappers such as `tensor(0.5)` or `np.float64(0.5)`.
 pub(super) fn bare(text: &str) -> &str {
-    let wrapped = text
-        .split_once('(')
-        .filter(|(name, _)| name == &"tensor" || name.starts_with("np."));
-    let text = wrapped.map_or(text, |(_, inner)| inner);
-    text.trim_matches([' ', '\'', '"', ',', ';', ')', '%'])
+    const AROUND: [char; 7] = [' ', '\'', '"', ',', ';', ')', '%'];
+    let wrapped = text.split_once('(').filter(|(name, _)| {
+        is_among(name, "tensor metatensor array Array") || name.starts_with("np.")
+    });
+    let Some((_, inner)) = wrapped else {
+        return text.trim_matches(AROUND);
+    };
+    let inner = inner.trim_matches(AROUND);
+    let element = (inner.strip_prefix('[')).and_then(|rest| rest.strip_suffix(']'));
+    element.unwrap_or(inner)
 }
 
 /// The words after each `metric:`, which may follow a logging prefix, a progress bar, or another process's unfinished line.

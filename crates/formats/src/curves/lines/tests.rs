@@ -77,6 +77,21 @@ fn read(metrics: &mut LineMetrics, lines: &str) -> String {
 }
 
 #[test]
+fn an_array_with_one_element_is_its_value_in_a_dict() {
+    for (value, expected) in [
+        ("Array(0.5, dtype=float32)", "loss@2=0.5"),
+        ("array([0.5], dtype=float32)", "loss@2=0.5"),
+        ("tensor([0.5])", "loss@2=0.5"),
+        ("metatensor(0.5, device='cuda:0')", "loss@2=0.5"),
+        ("tensor([0.5, 0.25])", ""),
+        ("array([0.5 , 0.25])", ""),
+    ] {
+        let line = format!("{{'step': 2, 'loss': {value}}}");
+        assert_eq!(read(&mut LineMetrics::default(), &line), expected, "{line}");
+    }
+}
+
+#[test]
 fn the_results_before_a_dict_or_the_word_metric_count() {
     for (end, more) in [
         (", val metric: 0.2", ""),

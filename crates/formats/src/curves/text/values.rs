@@ -123,6 +123,8 @@ fn split_after<'a>(
     } else if split.0.starts_with("train") && written.iter().any(repeats) {
         // It may only be a part of the loss, but training is also what a plain name means.
         before.contains(['|', ';']).then_some((first, false))
+    } else if is_among(first, "batch minibatch running") && written.iter().any(repeats) {
+        None
     } else {
         Some(split)
     }
@@ -204,7 +206,8 @@ fn all_values_in(
         let has_sign = whole.as_str().contains([':', '=']);
         let is_metric = || has_only_metrics || is_measured_on_split(line, words, text, &has_curve);
         let name = name_of(words, has_counter)
-            .or_else(|| (has_counter && has_sign && is_metric()).then(|| words.to_owned()));
+            .or_else(|| (has_counter && has_sign && is_metric()).then(|| words.to_owned()))
+            .or_else(|| (words == "hr" && line.contains("ndcg")).then(|| words.to_owned()));
         let Some(name) = name.filter(|_| !changes_name(before)) else {
             continue;
         };
@@ -335,9 +338,9 @@ fn own_words<'a>(words: &'a str, gap: &str) -> &'a str {
         .split_once(") ")
         .filter(|(label, _)| !label.contains('('));
     let words = closed.map_or(words, |(_, rest)| rest);
-    // `min` is a unit after a number that is no result, and otherwise a minimum.
-    let is_unit = ends_with_digit(gap.trim_end());
-    (words.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(words)
+    // `min` and `s` are units after a number that is no result, and otherwise part of the name.
+    let rest = words.strip_prefix("min ").or(words.strip_prefix("s "));
+    (rest.filter(|_| ends_with_digit(gap.trim_end()))).unwrap_or(words)
 }
 
 /// The words after a number without the first, if that is a known unit, or also follows the last number of the line.

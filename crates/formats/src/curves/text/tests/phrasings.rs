@@ -644,3 +644,29 @@ fn a_count_of_samples_gives_its_share() {
         assert_eq!(read(line), expected, "{line}");
     }
 }
+
+#[test]
+fn a_name_takes_no_word_of_the_field_before_it() {
+    for (line, expected) in [
+        ("Epoch 1 12 s loss 0.5", "loss@1=0.5"),
+        ("epoch 1 time 12 s loss 0.5", "loss@1=0.5"),
+        ("epoch 1 t loss 2 s loss 0.5", "t_loss@1=2 s_loss@1=0.5"),
+        (
+            "step 1 val loss 2 | batch loss 0.5",
+            "val_loss@1=2 batch_loss@1=0.5",
+        ),
+        (
+            "step 1 val loss 2, running loss 0.5",
+            "val_loss@1=2 running_loss@1=0.5",
+        ),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
+
+#[test]
+fn a_hit_rate_is_a_result_beside_ndcg() {
+    let line = "Iteration 2 [3.1 s]: HR = 0.75, NDCG = 0.5";
+    assert_eq!(read(line), "hr@2=0.75 ndcg@2=0.5");
+    assert_eq!(read("epoch 2 hr 0.75 loss 1.5"), "loss@2=1.5");
+}
