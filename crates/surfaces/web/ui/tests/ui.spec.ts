@@ -295,12 +295,27 @@ test("a chart names its last value also if that is NaN or nearly whole", async (
   await expect(page.getByText("Check these results")).toHaveCount(0);
 });
 
+test("a single value of ClearML has no axis of steps", async ({ page, node }) => {
+  const task = (await node.track("/v2.23/tasks.create", { name: "single" })).data.id;
+  await node.track("/v2.23/tasks.started", { task });
+  const event = { type: "training_stats_scalar", metric: "Summary", variant: "dice", iter: -(2 ** 31), value: 0.91 };
+  await node.track("/v2.23/events.add", { task, ...event });
+  await open(page, `/experiments/${task}`);
+  await expect(page.locator(".stat", { hasText: "Summary/dice" })).toContainText("0.91");
+  await expect(page.getByRole("img", { name: "Summary/dice by step" })).toHaveCount(0);
+  await check(page, "single-value");
+});
+
 test("the first tab names dropped files and leads to child runs", async ({ page, node }) => {
   const script = "mkfifo p; mkdir -p m/0/.hydra; echo '- lr=1' | tee m/multirun.yaml m/0/.hydra/overrides.yaml";
   const { id } = node.ask("run", "--name", "grid", "--output", "p", "--output", "m", "--", "sh", "-c", script);
   await node.ended(id);
   await open(page, `/experiments/${id}`);
   await expect(page.getByText("Not kept: p (")).toBeVisible();
+  await tab(page, "Files");
+  await expect(page.getByLabel("Filter files")).toBeVisible();
+  await expect(page.getByText("Not kept: p (")).toHaveCount(1);
+  await page.goBack();
   await page.getByRole("link", { name: "Show all" }).click();
   await expect(page.getByRole("link", { name: "grid#0" })).toBeVisible();
 });

@@ -6,7 +6,7 @@ import { LIVE } from "../api/queries";
 import { Chart } from "../charts/Chart";
 import { ChartControls, chosenMetrics, useChartView, type ChartView } from "../charts/controls";
 import { color, curve, seriesOf, type Line, type Marker, type Range } from "../charts/series";
-import { Select } from "../components/layout";
+import { Select, Stat } from "../components/layout";
 import { Empty, ErrorNote, Loaded, Note } from "../components/states";
 import { More } from "../components/Table";
 import { bytes, capitalized, number } from "../format";
@@ -15,6 +15,8 @@ import { useView } from "../shell/url";
 const PAGE = 12;
 /** A shorter run has too few resource samples for a time axis to be the better default. */
 const MIN_TIMED_MS = 30_000;
+/** ClearML reports a single value at the least 32-bit step, to which a continued task adds its last iteration. */
+const SINGLE_VALUES_BELOW = -(2 ** 30);
 
 /** What the charts of one experiment share. Times are seconds since `origin`. */
 interface Timeline {
@@ -129,6 +131,9 @@ function MetricChart({ name, timeline, view }: { name: string; timeline: Timelin
     [data, name, origin, smoothing],
   );
   if (error && !data) return <ErrorNote error={error} />;
+  const [only, ...others] = data?.points ?? [];
+  if (only && others.length === 0 && only.count === 1 && only.last_step < SINGLE_VALUES_BELOW)
+    return <Stat label={name} value={String(only.last)} />;
   // On a step axis, an event is at the first point after it.
   const markers = timeline.markers.flatMap(({ x, label }) => {
     const step = x > 0 ? data?.points.find((point) => point.last_at >= origin + x * 1000)?.last_step : undefined;

@@ -8,6 +8,11 @@ import { capitalized } from "../format";
 /** Evidence that the state and the charts already show. */
 const SHOWN_ELSEWHERE = /^the (command ended|log has warnings)/;
 
+/** The files that the last attempt did not keep, which every tab of an ended experiment names. */
+export function droppedFiles({ attempts, summary }: Detail): string[] {
+  return isLive(summary.state) ? [] : (attempts.at(-1)?.outputs.flatMap((kept) => kept.left_out) ?? []);
+}
+
 /** Why the experiment failed or waits, and what is wrong while it runs. */
 export function Diagnosis({ detail }: { detail: Detail }): ReactNode {
   const { id, state, reason } = detail.summary;
@@ -23,11 +28,10 @@ export function Diagnosis({ detail }: { detail: Detail }): ReactNode {
       </>
     );
   }
-  const dropped = detail.attempts.at(-1)?.outputs.flatMap((kept) => kept.left_out) ?? [];
   const evidence = state === "finished" ? (cause?.evidence ?? []) : [];
   const notices = [
     ...evidence.filter((text) => !SHOWN_ELSEWHERE.test(text)),
-    ...dropped.map((text) => `Not kept: ${text}`),
+    ...droppedFiles(detail).map((text) => `Not kept: ${text}`),
   ];
   return (
     <>

@@ -7,6 +7,7 @@ import { Card, contains, Search } from "../components/layout";
 import { Loaded, Warnings } from "../components/states";
 import { Table } from "../components/Table";
 import { bytes } from "../format";
+import { droppedFiles } from "./Diagnosis";
 
 export type Output = Schemas["OutputView"];
 const PREVIEW_BYTES = 256 * 1024;
@@ -70,6 +71,7 @@ export function Files({ detail }: { detail: Detail }): ReactNode {
   const { id } = detail.summary;
   const [text, setText] = useState("");
   const [previewed, setPreviewed] = useState<Output>();
+  const named = droppedFiles(detail);
   const actions = (file: Output) =>
     file.kind === "file" && (
       <div className="buttons">
@@ -83,7 +85,7 @@ export function Files({ detail }: { detail: Detail }): ReactNode {
     <Loaded query={useOutputs(detail)}>
       {({ entries, left_out }) => (
         <>
-          <Warnings texts={left_out.map((text) => `Not kept: ${text}`)} />
+          <Warnings texts={left_out.filter((text) => !named.includes(text)).map((text) => `Not kept: ${text}`)} />
           <Card title="Outputs" actions={<Search label="Filter files" value={text} onChange={setText} />}>
             <Table
               label="Outputs"
