@@ -110,6 +110,15 @@ fn submit_with_an_omitted_path(lab: &Lab, nodes: &mut [Node; 3], current: &Build
     }
 }
 
+/// A released node would pass the placeholder of a switch to the job as text.
+fn clone_with_a_switch(node: &Node, released_node: &str) {
+    let place = format!("--constraint=machine={released_node}");
+    let job: SubmitReply = node.ask(&["run", "--no-source", &place, "echo", "a.py", "--amp"]);
+    let clone: SubmitReply = node.ask(&["clone", &job.id, "--param", "amp=true"]);
+    assert_eq!(node.wait_end(&clone.id).summary.state, "finished");
+    assert_eq!(node.logs(&clone.id), "a.py --amp\n");
+}
+
 /// Every node takes a point of one run and serves all of them, before and after they are sealed.
 fn track_through_every_node(nodes: &[Node; 3]) {
     let client = Client::of(&nodes[0]);
@@ -169,6 +178,7 @@ fn upgrade_node_by_node(released: &Build, current: &Build) {
     submit_with_an_omitted_path(&lab, &mut nodes, current);
     install(&mut nodes[2], current);
     make_leader(&nodes, "b");
+    clone_with_a_switch(&nodes[1], "a");
     exercise(&nodes);
 
     // The released build takes over the log, the job and the backup of the new one.
