@@ -355,8 +355,7 @@ fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
         ("notes.txt", "3"),
     ];
     let job = ran(&node, &checkout(&lab, &files), "python3 train.py", &[]);
-    let options =
-        "`--include lab1/a.csv --include local.py --include site_a.csv --include x/y/b.txt`";
+    let options = "`--include lab1/a.csv --include local.py --include results/b.txt --include site_a.csv --include x/y/b.txt`";
     assert!(job.said.contains(options), "{}", job.said);
 }
 
