@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::parameters::is_name;
 use crate::switches::switch_in;
-use crate::{ExperimentSpec, parameter_places};
+use crate::{ExperimentSpec, fill_parameters, parameter_places};
 
 struct Argument<'a> {
     name: &'a str,
@@ -229,7 +229,9 @@ impl ExperimentSpec {
         let own = pairs.filter(|(name, value)| {
             !is_declared(name) && !parameter_places(value).into_iter().any(is_declared)
         });
-        own.map(|(name, value)| (name.to_owned(), value)).collect()
+        // The job gets `{lr}` for `{{lr}}`.
+        own.map(|(name, value)| (name.to_owned(), fill_parameters(&value, &self.parameters)))
+            .collect()
     }
 
     /// The arguments that its command gives several times, at least once as an option. Only the program knows which counts.
@@ -430,6 +432,14 @@ mod tests {
         );
         assert_eq!(spec.arguments(), []);
         assert!(!spec.bind_argument("other", None));
+    }
+
+    #[test]
+    fn an_argument_has_the_value_that_the_job_gets() {
+        let mut spec = spec("a.py lr={lr} out=runs/${{lr}} name={{other}}");
+        spec.parameters.push(("lr".to_owned(), "0.5".to_owned()));
+        let values = Vec::from_iter(spec.arguments().into_iter().map(|(_, value)| value));
+        assert_eq!(values, ["runs/${lr}", "{{other}}"]);
     }
 
     #[test]

@@ -255,7 +255,7 @@ impl Handle {
                 && !spec.has_placeholder(name)
                 && let Some(value) = spec.argument(name)
             {
-                spec.parameters[at].1 = value;
+                spec.parameters[at].1 = types::fill_parameters(&value, &spec.parameters);
             }
         }
         check_filled_paths(&spec, std::iter::empty())?;
