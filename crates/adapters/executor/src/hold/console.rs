@@ -349,6 +349,7 @@ impl Console {
         for line in self
             .record_hidden_curves(recorder)
             .into_iter()
+            .chain(self.sources.shift_warning())
             .chain(unread)
         {
             self.notices.insert(WARNED);

@@ -83,7 +83,7 @@ impl Console {
             if source == Source::Text {
                 self.printed.add(name, *step, *value_bits);
             }
-            if !self.sources.admits(name, source, *value_bits) {
+            if !self.sources.admits(name, source, *step, *value_bits) {
                 // A file may have only some of the printed steps, and pandas writes no NaN.
                 return self.apply_rule_to_hidden(name, *step, *value_bits);
             }

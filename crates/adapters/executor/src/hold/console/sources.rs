@@ -9,11 +9,14 @@ use crate::hold::metric::files::Timed;
 
 /// Values at each end of a metric among which a hidden one is looked for.
 const MAX_RECENT: usize = 512;
+/// One of two sources may have percentages.
+const SCALES: [f64; 3] = [1.0, 100.0, 0.01];
 
 #[derive(Debug, Default)]
 struct Best {
     source: Source,
     count: usize,
+    first_step: i64,
     last: f64,
     first: Vec<f64>,
     recent: VecDeque<f64>,
@@ -21,6 +24,7 @@ struct Best {
     /// The points of lesser sources.
     hidden: usize,
     first_hidden: Vec<f64>,
+    first_hidden_step: i64,
     last_hidden: f64,
     hidden_precision: Precision,
 }
@@ -40,19 +44,25 @@ impl Best {
     /// Whether it has this value near one of its ends, also as a percentage or in fewer digits.
     fn shows(&self, hidden: f64) -> bool {
         // Any small value would round to zero as a hundredth.
-        let scales = if hidden == 0.0 {
-            &[1.0][..]
-        } else {
-            &[1.0, 100.0, 0.01]
-        };
-        let of_hidden = self.hidden_precision.unit(hidden);
-        self.first.iter().chain(&self.recent).any(|value| {
-            let own = self.precision.unit(*value);
-            scales.iter().any(|scale| {
-                let (value, unit) = (value * scale, of_hidden.max(own * scale));
-                (value - hidden).abs() <= unit / 2.0 + value.abs() * 1e-6
+        let scales = &SCALES[..if hidden == 0.0 { 1 } else { SCALES.len() }];
+        let mut values = self.first.iter().chain(&self.recent);
+        values.any(|value| (scales.iter()).any(|scale| self.is_same(*value, *scale, hidden)))
+    }
+
+    fn is_same(&self, value: f64, scale: f64, hidden: f64) -> bool {
+        let unit = (self.hidden_precision.unit(hidden)).max(self.precision.unit(value) * scale);
+        (value * scale - hidden).abs() <= unit / 2.0 + (value * scale).abs() * 1e-6
+    }
+
+    /// Whether a lesser source has as many points, and if so, whether they are the same ones in the same order.
+    fn is_copied(&self) -> Option<bool> {
+        let agrees = |scale: &f64| {
+            let mut pairs = self.first.iter().zip(&self.first_hidden);
+            pairs.all(|(value, hidden)| {
+                !(value + hidden).is_finite() || self.is_same(*value, *scale, *hidden)
             })
-        })
+        };
+        (self.count == self.hidden).then(|| SCALES.iter().any(agrees))
     }
 }
 
@@ -79,7 +89,13 @@ impl Sources {
     }
 
     /// Notes a point, and says whether it counts.
-    pub(super) fn admits(&mut self, name: &str, source: Source, value_bits: u64) -> bool {
+    pub(super) fn admits(
+        &mut self,
+        name: &str,
+        source: Source,
+        step: i64,
+        value_bits: u64,
+    ) -> bool {
         let source = if source == Source::Counted && !self.are_recorded {
             Source::Printed
         } else {
@@ -100,6 +116,9 @@ impl Sources {
         };
         if best.source.precedence() > source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden + 1, value);
+            if best.hidden == 1 {
+                best.first_hidden_step = step;
+            }
             if best.hidden <= MAX_RECENT {
                 best.first_hidden.push(value);
                 best.hidden_precision = best.hidden_precision.or_finer(Precision::of(value));
@@ -109,11 +128,15 @@ impl Sources {
         if best.source.precedence() < source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden.max(best.count), best.last);
             best.first_hidden.append(&mut best.first);
+            best.first_hidden_step = best.first_step;
             best.hidden_precision = std::mem::take(&mut best.precision);
             best.recent.clear();
         }
         if best.source != source {
             (best.source, best.count) = (source, 0);
+        }
+        if best.count == 0 {
+            best.first_step = step;
         }
         best.add(value);
         true
@@ -122,14 +145,17 @@ impl Sources {
     /// Whether a lesser source has a value that the metric lacks, also under a split such as `val/`.
     fn hides_other_values(&self, name: &str, best: &Best) -> bool {
         let ending = format!("/{name}");
+        let related = (self.by_name.iter()).filter(|(other, _)| other.ends_with(&ending));
+        let related = Vec::from_iter(related.map(|(_, other)| other));
+        if related.is_empty()
+            && best.first_hidden.len() <= best.hidden
+            && best.is_copied() == Some(false)
+        {
+            return true;
+        }
         let is_shown = |value: f64| {
-            let mut related = self
-                .by_name
-                .iter()
-                .filter(|(other, _)| other.ends_with(&ending));
-            best.shows(value)
-                || related
-                    .any(|(_, other)| other.first.contains(&value) || other.recent.contains(&value))
+            let has = |other: &&Best| other.first.contains(&value) || other.recent.contains(&value);
+            best.shows(value) || related.iter().any(has)
         };
         // Of a longer curve, only the ends are known.
         let compared = if best.count <= 2 * MAX_RECENT {
@@ -154,6 +180,21 @@ impl Sources {
             best.hidden > 2 * best.count || *name != "epoch" && self.hides_other_values(name, best)
         });
         short.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Keras, for example, numbers its epochs from 0 in a log file and from 1 on the console.
+    pub(super) fn shift_warning(&self) -> Option<String> {
+        let mut curves = self.by_name.iter().filter(|(_, best)| best.count > 1);
+        let (logged, copied) = curves.clone().find(|(_, best)| {
+            best.first_hidden_step.abs_diff(best.first_step) == 1 && best.is_copied() == Some(true)
+        })?;
+        let (printed, _) = curves.find(|(_, best)| {
+            best.source == Source::Text && best.first_step == copied.first_hidden_step
+        })?;
+        Some(format!(
+            "warning: the console counts from {} and another source from {}, so printed curves such as {printed} are one step apart from curves such as {logged}",
+            copied.first_hidden_step, copied.first_step
+        ))
     }
 
     /// Names the results of overwritten lines that have no curve, or one of no more points than were `lost`. Any other source may have them under other names.
@@ -192,9 +233,15 @@ impl Sources {
             let Some(best) = self.by_name.get(&point.name).filter(|best| has_steps(best)) else {
                 return true;
             };
-            let (any, value) = (is_shown.entry(point.name.clone()), point.value_bits);
-            let any = any.or_default();
-            *any = *any || !f64::from_bits(value).is_finite() || best.shows(f64::from_bits(value));
+            let any = is_shown.entry(point.name.clone()).or_default();
+            let value = f64::from_bits(point.value_bits);
+            // The history may be that of a later training.
+            let mut later =
+                (2..).map_while(|number| self.by_name.get(&format!("{}/{number}", point.name)));
+            *any = *any
+                || !value.is_finite()
+                || best.shows(value)
+                || later.any(|own| own.shows(value));
             false
         });
         is_shown.retain(|name, is_shown| !*is_shown && name != "epoch");
@@ -240,10 +287,10 @@ mod tests {
             (Source::Text, 0.512),
             (Source::Table, 0.512),
         ] {
-            sources.admits("loss", source, f64::to_bits(value));
+            sources.admits("loss", source, 0, f64::to_bits(value));
         }
         assert_eq!(sources.incomplete(), ["loss"]);
-        sources.admits("val/loss", Source::Printed, f64::to_bits(0.878));
+        sources.admits("val/loss", Source::Printed, 0, f64::to_bits(0.878));
         assert!(sources.incomplete().is_empty());
     }
 
@@ -252,10 +299,47 @@ mod tests {
         let mut sources = Sources::new(true);
         for (source, middle) in [(Source::Text, 0.75), (Source::Table, 0.61)] {
             for value in [0.91, middle, 0.52] {
-                sources.admits("loss", source, f64::to_bits(value));
+                sources.admits("loss", source, 0, f64::to_bits(value));
             }
         }
         assert_eq!(sources.incomplete(), ["loss"]);
+    }
+
+    #[test]
+    fn a_source_with_as_many_points_is_compared_in_order() {
+        for (table, printed, is_warned) in [
+            ([0.1, 0.2, 0.3], [5.1, 5.2, 5.3], true),
+            ([0.913, 0.842, 0.651], [0.9, 0.8, 0.9], true),
+            ([0.9132, 0.8421, 0.6514], [0.6514, 0.8421, 0.9132], true),
+            ([0.9132, 0.8421, 0.6514], [91.3, 84.2, 65.1], false),
+        ] {
+            let mut sources = Sources::new(true);
+            for (source, values) in [(Source::Text, printed), (Source::Table, table)] {
+                for value in values {
+                    sources.admits("loss", source, 0, f64::to_bits(value));
+                }
+            }
+            assert_eq!(!sources.incomplete().is_empty(), is_warned, "{printed:?}");
+        }
+    }
+
+    #[test]
+    fn a_printed_curve_beside_a_file_that_counts_from_zero_gets_a_warning() {
+        for (shift, printed, is_warned) in [(1, "f1", true), (0, "f1", false), (1, "", false)] {
+            let mut sources = Sources::new(true);
+            for (epoch, value) in [(1, 0.75_f64), (2, 0.5)] {
+                sources.admits("loss", Source::Text, epoch, value.to_bits());
+                sources.admits("loss", Source::Table, epoch - shift, value.to_bits());
+                if !printed.is_empty() {
+                    sources.admits(printed, Source::Text, epoch, 0);
+                }
+            }
+            assert_eq!(
+                sources.shift_warning().is_some(),
+                is_warned,
+                "{shift} {printed}"
+            );
+        }
     }
 
     #[test]
@@ -263,7 +347,7 @@ mod tests {
         for (curve, is_warned) in [("loss", true), ("valid/loss", false)] {
             let mut sources = Sources::new(true);
             for value in [0.5, 0.4] {
-                sources.admits(curve, Source::Text, f64::to_bits(value));
+                sources.admits(curve, Source::Text, 0, f64::to_bits(value));
             }
             let warning = sources.overwritten_warning((&["val_loss".to_owned()], 0));
             assert_eq!(warning.is_some(), is_warned, "{curve}");
@@ -273,7 +357,7 @@ mod tests {
     #[test]
     fn a_history_is_dropped_where_printed_points_have_steps() {
         let mut sources = Sources::new(true);
-        sources.admits("loss", Source::Printed, 0.5_f64.to_bits());
+        sources.admits("loss", Source::Printed, 0, 0.5_f64.to_bits());
         let mut points = Vec::from(["loss", "acc"].map(|name| {
             let (name, step, value_bits) = (name.to_owned(), 1, 0.9_f64.to_bits());
             (
@@ -287,7 +371,7 @@ mod tests {
         }));
         let warning = sources.keep_covering(&mut points.clone()).unwrap();
         assert!(warning.contains("other values of loss in"), "{warning}");
-        sources.admits("loss", Source::Printed, 0.9_f64.to_bits());
+        sources.admits("loss", Source::Printed, 0, 0.9_f64.to_bits());
         assert_eq!(sources.keep_covering(&mut points), None);
         assert!(matches!(&points[..], [(only, _)] if only.name == "acc"));
     }
@@ -305,7 +389,7 @@ mod tests {
             let mut sources = Sources::new(true);
             for (source, values) in [(Source::Text, printed), (Source::Table, table)] {
                 for value in values {
-                    sources.admits("acc", source, f64::to_bits(value));
+                    sources.admits("acc", source, 0, f64::to_bits(value));
                 }
             }
             assert_eq!(!sources.incomplete().is_empty(), is_warned, "{printed:?}");
@@ -325,7 +409,7 @@ mod tests {
                 points.insert(position, (Source::Text, printed));
                 let mut sources = Sources::new(true);
                 for (source, value) in points {
-                    sources.admits("acc", source, f64::to_bits(value));
+                    sources.admits("acc", source, 0, f64::to_bits(value));
                 }
                 assert_eq!(!sources.incomplete().is_empty(), is_warned, "{printed}");
             }
