@@ -326,6 +326,17 @@ fn an_edited_settings_file_of_a_package_is_named_and_so_is_an_added_package() {
         said.contains("tinyrc is edited") && said.contains("(you lack other)"),
         "{said}"
     );
+
+    let packages = std::fs::read_dir(place.join("lib"))
+        .unwrap()
+        .next()
+        .unwrap();
+    let delete = "rm tinyrc; echo fast.so,sha256=x,1 >>$(ls tiny-*/RECORD)";
+    let mut shell = Command::new("sh");
+    shell.current_dir(packages.unwrap().path().join("site-packages"));
+    run(shell.args(["-c", delete]), "sh").success();
+    let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+    assert!(said.contains("fast.so is edited or deleted"), "{said}");
 }
 
 #[test]

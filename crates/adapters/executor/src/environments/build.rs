@@ -92,7 +92,7 @@ pub(super) async fn build(
             let place = environments.shelf.place(&job.key);
             let written = tokio::task::spawn_blocking(move || bytes_below(place)).await;
             journal.say(format!(
-                "environment: still resolving, downloading or installing after {} s, with {} MiB written",
+                "environment: still resolving, downloading or installing after {} s, using {} MiB of disk with downloads and temporary files",
                 started.elapsed().as_secs(),
                 written.unwrap_or(0) >> 20
             ));

@@ -83,9 +83,13 @@ def edited_file(package: Any) -> str | None:
         installed_at = next(os.stat(os.path.join(root, row[0])).st_mtime for row in rows if row[0].endswith(".dist-info/RECORD"))
         for path, digest, size in (row for row in rows if row[1].startswith("sha256=")):
             # Installers rewrite these.
-            if path.startswith("..") or ".dist-info/" in path or path.endswith(".pyc") or int(size or 0) > 4 << 20:
+            if path.startswith("..") or ".dist-info/" in path or path.endswith(".pyc"):
                 continue
-            if os.stat(os.path.join(root, path)).st_mtime > installed_at:
+            if not os.path.exists(os.path.join(root, path)):
+                # Images and distributions leave out tests and data.
+                if path.endswith((".py", ".so")) and "test" not in path:
+                    return str(path)
+            elif int(size or 0) <= 4 << 20 and os.stat(os.path.join(root, path)).st_mtime > installed_at:
                 with open(os.path.join(root, path), "rb") as file:
                     if base64.urlsafe_b64encode(hashlib.sha256(file.read()).digest()).decode().rstrip("=") != digest[7:]:
                         return str(path)

@@ -39,7 +39,7 @@ pub(super) fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
         if package.direct.is_some() {
             return Some(format!("your installed {file} differs from its source, and the job gets the source; install {name} again"));
         }
-        Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
+        Some(format!("{file} is edited or deleted in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
     warnings.extend(live.unpackaged.iter().map(|file| format!("{file} is part of no installed package, so the job may not find it; move it to a directory of the checkout that is on PYTHONPATH, or install it with `pip install -e`")));
     warnings.extend((!live.added.is_empty()).then(|| format!("the job does not get what no package has installed into your environment: {}; if the code needs it, move it into the checkout", api::abridged(&live.added))));
