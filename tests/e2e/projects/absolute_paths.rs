@@ -70,6 +70,21 @@ fn results_in_shared_memory_get_a_warning() {
 }
 
 #[test]
+fn an_input_in_the_temporary_directory_of_the_shell_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    std::fs::write(scratch.path().join("features.npy"), "1").unwrap();
+    let variables = [("TMPDIR", scratch.path().to_str().unwrap())];
+    for (name, is_warned) in [("features.npy", true), ("absent.npy", false)] {
+        let code = format!("load(os.path.join(tempfile.gettempdir(), '{name}'))");
+        let root = checkout(&lab, &[("t.py", &code)]);
+        let said = ran(&node, &root, "true t.py", &variables).said;
+        assert_eq!(said.contains("the job has its own"), is_warned, "{said}");
+    }
+}
+
+#[test]
 fn results_at_an_absolute_path_of_the_node_get_a_warning() {
     let lab = Lab::new();
     let node = lab.one();

@@ -135,7 +135,7 @@ pub(super) fn redirect(
         checkout.check_relative(values, &start);
     }
     for path in &named.temporary {
-        checkout.check_temporary(path);
+        checkout.check_temporary(path, true);
     }
     // What the code reads is an input, even if `--output` names it too.
     for output in &request.outputs {
@@ -299,16 +299,20 @@ impl Checkout<'_> {
         } else if !path.is_empty() && !path.starts_with('/') {
             self.check_directory(&normalized(&start.join(path)), start);
         } else {
-            self.check_temporary(Path::new(path));
+            self.check_temporary(Path::new(path), false);
         }
     }
 
-    fn check_temporary(&mut self, path: &Path) {
+    /// `is_in_code`: the code may find it through `TMPDIR`, wherever that leads.
+    fn check_temporary(&mut self, path: &Path, is_in_code: bool) {
+        let own = std::env::temp_dir();
+        let follows_variable = is_in_code && path.starts_with(&own) && path != own;
         // A link may lead there from any directory.
         let real = path.canonicalize().unwrap_or_default();
         let Some(place) = [path, &real]
             .into_iter()
             .find_map(inputs::private_directory_of)
+            .or(follows_variable.then_some("$TMPDIR"))
         else {
             return;
         };

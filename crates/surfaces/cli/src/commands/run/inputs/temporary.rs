@@ -47,12 +47,20 @@ impl Scan<'_> {
     /// The paths in private directories that the code names, and does not only write.
     pub(super) fn temporary_inputs(&self, command: &[String]) -> BTreeSet<PathBuf> {
         let own = std::env::temp_dir().display().to_string();
+        // Elsewhere, only these spellings lead to another directory in the job.
+        let is_elsewhere = !PRIVATE
+            .iter()
+            .any(|place| Path::new(&own).starts_with(place));
         let inline = command
             .windows(2)
             .filter(|pair| pair[0] == "-c")
             .map(|pair| pair[1].clone());
         let mut found = BTreeSet::new();
         for text in inline.chain(self.files.iter().map(|file| source_of(file).1)) {
+            let is_spelled = is_elsewhere && SPELLINGS.iter().any(|name| text.contains(name));
+            let places = PRIVATE
+                .into_iter()
+                .chain(is_spelled.then_some(own.as_str()));
             let text = SPELLINGS
                 .iter()
                 .fold(text, |text, name| text.replace(name, &own));
@@ -61,7 +69,7 @@ impl Scan<'_> {
                 .filter(|line| !line.trim_start().starts_with('#'))
             {
                 let line = super::absolute::expanded(line);
-                for (at, place) in PRIVATE.iter().flat_map(|place| line.match_indices(place)) {
+                for (at, place) in places.clone().flat_map(|place| line.match_indices(place)) {
                     let before = &line[..at];
                     if before.ends_with(|last: char| last.is_alphanumeric() || "._}".contains(last))
                         || before.trim_end_matches([' ', '"']).ends_with('>')
