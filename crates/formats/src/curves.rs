@@ -16,6 +16,7 @@ mod steps;
 pub mod tables;
 mod text;
 mod trainer;
+mod trainings;
 mod unread;
 
 pub use self::steps::starts_over;

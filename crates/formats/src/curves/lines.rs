@@ -23,6 +23,7 @@ use super::mixtures::Mixtures;
 use super::steps::Steps;
 use super::text::{Filter, TextCurves, is_lone_counter};
 use super::trainer::Trainer;
+use super::trainings::TrainerRuns;
 use super::{json, labels, names, tables};
 use crate::events::Scalar;
 use crate::metric_pattern::MetricPattern;
@@ -93,6 +94,7 @@ pub struct LineMetrics {
     unnamed: unnamed::Unnamed,
     wrapped: Option<wrapped::Message>,
     trainer: Trainer,
+    trainer_runs: TrainerRuns,
     found: Vec<(Scalar, Form)>,
 }
 
@@ -313,6 +315,11 @@ impl LineMetrics {
     pub fn take(&mut self, now_ms: u64) -> Vec<(Scalar, Form)> {
         self.read_wrapped(now_ms);
         for (values, step) in self.trainer.ready(now_ms) {
+            // Counted points may get their steps from a saved history, which has the plain names.
+            let values = match step {
+                Some(_) => self.trainer_runs.named(values),
+                None => values,
+            };
             self.add(values, step, Form::Counted);
         }
         if now_ms == u64::MAX {
@@ -324,6 +331,7 @@ impl LineMetrics {
         }
         for (point, form) in &self.found {
             self.mixtures.see(point, *form);
+            self.text.jumps.see(point);
         }
         std::mem::take(&mut self.found)
     }

@@ -138,7 +138,9 @@ impl Curves {
     fn gap_warning(&self) -> Option<String> {
         let curves = self.curves.values().filter(|one| !one.steps.is_empty());
         let steps = BTreeMap::from_iter(curves.map(|one| (one.tag.as_str(), &one.steps)));
-        let is_remark = |word| !is_split(word) && !is_among(word, ORDINARY);
+        let is_remark = |word| {
+            !is_split(word) && !is_among(word, ORDINARY) && !is_among(word, "avg average mean")
+        };
         steps.iter().find_map(|(long, own)| {
             let mut splits = (long.match_indices(['_', '/'])).map(|(at, _)| long.split_at(at + 1));
             let (_, short) = splits.find(|(start, short)| {

@@ -10,6 +10,7 @@ mod header;
 mod numbers;
 mod rows;
 mod skipped;
+mod subjects;
 mod summaries;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -271,6 +272,7 @@ struct Reader {
     stepless: BTreeMap<String, (u64, usize)>,
     repeats: Repeats,
     labels: super::labels::Labels,
+    subjects: subjects::Subjects,
     rivals: counters::Rivals,
     axes: counters::Axes,
     /// Only for a file that will not grow.
@@ -296,6 +298,7 @@ impl Reader {
         if let Some(gaps) = &mut self.gaps {
             gaps.add(&row);
             groups::see_labels(&row, &mut self.labels);
+            self.subjects.see(&row, step, column);
         }
 
         // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.

@@ -40,6 +40,7 @@ use super::names::{
 };
 use super::series::Curves;
 use super::steps::{Phase, Position, Steps};
+use super::trainings::Jumps;
 use super::unread::Unread;
 use crate::events::Scalar;
 
@@ -93,6 +94,7 @@ pub(super) struct TextCurves {
     pub(super) steps: Steps,
     curves: Curves,
     pub(super) unread: Unread,
+    pub(super) jumps: Jumps,
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
@@ -177,6 +179,7 @@ impl TextCurves {
             .chain(self.order.lag_warning())
             .chain((self.step_order.periodic_warning()).filter(|_| self.epoch.is_none()))
             .chain(self.unread.remarks.warning())
+            .chain(self.jumps.warning.clone())
             .chain(self.best.warning())
             .chain(self.doubtful.warning())
             .chain(self.lone.warning.clone())
@@ -255,6 +258,9 @@ impl TextCurves {
         // After a resume, any step may come first.
         if let Some(epochs) = counters.epochs.filter(|_| !self.is_resumed) {
             self.steps.compare_progress(counters.own, epochs);
+        }
+        if let Some((epoch, total)) = counters.own.epoch.zip(counters.epochs) {
+            self.jumps.see_epoch(epoch, total);
         }
         let current = self.epoch;
         let rest = self.headings.without_prefix(rest);

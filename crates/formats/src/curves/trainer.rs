@@ -16,7 +16,7 @@ const CURSOR_UP: &str = "\u{1b}[A";
 /// Stands among the steps for a bar that no line has interrupted, as that of an evaluation between two trainings.
 const LONE_BAR: i64 = 0;
 
-type Values = Vec<(String, f64)>;
+pub(super) type Values = Vec<(String, f64)>;
 
 /// Whether a dict is one of the Trainer's evaluations.
 pub(super) fn is_evaluation(values: &Values) -> bool {
@@ -24,7 +24,7 @@ pub(super) fn is_evaluation(values: &Values) -> bool {
     names.any(|name| name.starts_with("eval_") && name.ends_with("_runtime"))
 }
 
-fn epoch_of(values: &Values) -> Option<u32> {
+pub(super) fn epoch_of(values: &Values) -> Option<u32> {
     let (_, epoch) = values.iter().find(|(name, _)| name == "epoch")?;
     // The Trainer rounds what it prints, and a script does not.
     format!("{epoch:.2}").replace('.', "").parse().ok() // It is negative, or no number.

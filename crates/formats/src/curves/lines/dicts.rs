@@ -48,7 +48,19 @@ impl LineMetrics {
             self.add_stated(&label, text, values, step);
             return Some(true);
         }
-        let values = in_split(&label, text, values);
+        let mut values = in_split(&label, text, values);
+        // The Trainer names a test `eval_loss` too.
+        if is_of_trainer
+            && is_evaluation(&values)
+            && names::parts(&label).any(|word| word == "test")
+        {
+            for (name, _) in values
+                .iter_mut()
+                .filter(|(name, _)| name.starts_with("eval_"))
+            {
+                name.insert_str(0, "test/");
+            }
+        }
         if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
             self.trainer.add_line(values, at_ms);
         } else if let Some(step) = self.steps.of(own) {

@@ -81,6 +81,7 @@ impl LineMetrics {
                 .into_iter()
                 .chain(self.text.warnings())
                 .chain(self.by_epoch.warnings())
+                .chain(self.trainer_runs.warning())
                 .chain(estimate)
                 .chain(self.overwritten.warning())
                 .chain(counted)

@@ -309,6 +309,10 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
             let is_skipped = had_counter && !header.iter().any(|name| is_counter(name));
             return is_skipped.then(|| Row::faulty(line, "header", fault()));
         }
+        // R's `write.table` numbers the rows, in a column that the header lacks.
+        if count == header.len() + 1 && cells.text(0) == "1" && text.lines().nth(1).is_some_and(|row| row.starts_with("\"1\"")) {
+            header.insert(0, String::new());
+        }
         let mut row = Row { line, ..Row::default() };
         if let Err(error) = cells.check_length(header.len()) {
             let has_counter = header.iter().any(|name| is_counter(name));

@@ -70,6 +70,9 @@ impl Reader {
             self.content
                 .note_fault("mixed", || format!("{fault}, or name that column `subset`"));
         }
+        if let Some(fault) = self.subjects.warning() {
+            self.content.note_fault("subjects", || fault);
+        }
         if let Some(fault) = self.steps.estimate_warning() {
             self.content.note_fault("estimate", || fault);
         }

@@ -37,6 +37,12 @@ fn a_text_file_may_be_named_after_its_result() {
 }
 
 #[test]
+fn the_row_names_of_r_are_no_column() {
+    let text = "\"epoch\"\t\"loss\"\n\"1\"\t5\t0.75\n\"2\"\t10\t0.5\n";
+    assert_eq!(points("log.tsv", text, 0), "loss@5=0.75 loss@10=0.5");
+}
+
+#[test]
 fn the_episodes_of_a_monitor_are_numbered() {
     let text =
         "#{\"t_start\": 1.5, \"env_id\": \"CartPole-v1\"}\nr,l,t\r\n-2.5,20,0.1\r\n3.0,12,0.2\r\n";
