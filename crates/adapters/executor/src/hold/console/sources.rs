@@ -16,24 +16,26 @@ const SCALES: [f64; 3] = [1.0, 100.0, 0.01];
 struct Best {
     source: Source,
     count: usize,
-    first_step: i64,
     last: f64,
     first: Vec<f64>,
+    first_steps: Vec<i64>,
     recent: VecDeque<f64>,
     precision: Precision,
     /// The points of lesser sources.
     hidden: usize,
     first_hidden: Vec<f64>,
-    first_hidden_step: i64,
+    first_hidden_steps: Vec<i64>,
     last_hidden: f64,
     hidden_precision: Precision,
 }
 
 impl Best {
-    fn add(&mut self, value: f64) {
+    fn add(&mut self, step: i64, value: f64) {
         (self.count, self.last) = (self.count + 1, value);
-        self.first
-            .extend((self.first.len() < MAX_RECENT).then_some(value));
+        if self.first.len() < MAX_RECENT {
+            self.first.push(value);
+            self.first_steps.push(step);
+        }
         self.recent.truncate(MAX_RECENT - 1);
         self.recent.push_front(value);
         if self.count <= MAX_RECENT {
@@ -52,6 +54,19 @@ impl Best {
     fn is_same(&self, value: f64, scale: f64, hidden: f64) -> bool {
         let unit = (self.hidden_precision.unit(hidden)).max(self.precision.unit(value) * scale);
         (value * scale - hidden).abs() <= unit / 2.0 + (value * scale).abs() * 1e-6
+    }
+
+    /// Whether it has the values of a lesser source at steps that are higher by `shift`.
+    fn is_shifted_by(&self, shift: i64) -> bool {
+        let own = BTreeMap::from_iter(self.first_steps.iter().zip(&self.first));
+        let hidden = self.first_hidden_steps.iter().zip(&self.first_hidden);
+        let pairs = hidden
+            .filter_map(|(step, hidden)| Some((**own.get(&step.checked_add(shift)?)?, *hidden)));
+        let pairs = Vec::from_iter(pairs.filter(|(value, hidden)| (value + hidden).is_finite()));
+        let agrees = |scale: &f64| {
+            (pairs.iter()).all(|(value, hidden)| self.is_same(*value, *scale, *hidden))
+        };
+        pairs.len() > 1 && SCALES.iter().any(agrees)
     }
 
     /// Whether a lesser source has as many points, and if so, whether they are the same ones in the same order.
@@ -116,10 +131,8 @@ impl Sources {
         };
         if best.source.precedence() > source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden + 1, value);
-            if best.hidden == 1 {
-                best.first_hidden_step = step;
-            }
             if best.hidden <= MAX_RECENT {
+                best.first_hidden_steps.push(step);
                 best.first_hidden.push(value);
                 best.hidden_precision = best.hidden_precision.or_finer(Precision::of(value));
             }
@@ -128,17 +141,14 @@ impl Sources {
         if best.source.precedence() < source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden.max(best.count), best.last);
             best.first_hidden.append(&mut best.first);
-            best.first_hidden_step = best.first_step;
+            best.first_hidden_steps.append(&mut best.first_steps);
             best.hidden_precision = std::mem::take(&mut best.precision);
             best.recent.clear();
         }
         if best.source != source {
             (best.source, best.count) = (source, 0);
         }
-        if best.count == 0 {
-            best.first_step = step;
-        }
-        best.add(value);
+        best.add(step, value);
         true
     }
 
@@ -186,14 +196,16 @@ impl Sources {
     pub(super) fn shift_warning(&self) -> Option<String> {
         let mut curves = self.by_name.iter().filter(|(_, best)| best.count > 1);
         let (logged, copied) = curves.clone().find(|(_, best)| {
-            best.first_hidden_step.abs_diff(best.first_step) == 1 && best.is_copied() == Some(true)
+            (best.is_shifted_by(-1) || best.is_shifted_by(1)) && !best.is_shifted_by(0)
         })?;
+        // A curve that goes far beyond those steps counts something else.
+        let highest = copied.first_steps.iter().max()?.saturating_add(1);
         let (printed, _) = curves.find(|(_, best)| {
-            best.source == Source::Text && best.first_step == copied.first_hidden_step
+            best.source == Source::Text
+                && best.first_steps.get(1).is_some_and(|step| *step <= highest)
         })?;
         Some(format!(
-            "warning: the console counts from {} and another source from {}, so printed curves such as {printed} are one step apart from curves such as {logged}",
-            copied.first_hidden_step, copied.first_step
+            "warning: the console and another source number the same points differently, so printed curves such as {printed} are one step apart from curves such as {logged}"
         ))
     }
 
@@ -327,10 +339,10 @@ mod tests {
     fn a_printed_curve_beside_a_file_that_counts_from_zero_gets_a_warning() {
         for (shift, printed, is_warned) in [(1, "f1", true), (0, "f1", false), (1, "", false)] {
             let mut sources = Sources::new(true);
-            for (epoch, value) in [(1, 0.75_f64), (2, 0.5)] {
+            for (epoch, value) in [(1, 0.75_f64), (2, 0.51), (3, 0.42), (4, 0.33)] {
                 sources.admits("loss", Source::Text, epoch, value.to_bits());
                 sources.admits("loss", Source::Table, epoch - shift, value.to_bits());
-                if !printed.is_empty() {
+                if !printed.is_empty() && epoch % 2 == 0 {
                     sources.admits(printed, Source::Text, epoch, 0);
                 }
             }
