@@ -3,6 +3,8 @@
 //! `/tmp`, which is also `..`, and a temporary home are deleted with the attempt. Models there are kept, with the files beside
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
+mod names;
+
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
@@ -11,7 +13,12 @@ use std::time::SystemTime;
 
 use formats::weights::integrity::{is_of_pytorch, is_serialized};
 
-use super::is_model;
+use self::names::{
+    directory_of, is_figure, is_saved_among_downloads, is_state, is_surely_result, is_table,
+    is_trained_model, is_worth_naming, may_be_own, may_be_own_model,
+};
+pub(super) use self::names::{has_result_word, is_named_like_result};
+pub(crate) use self::names::{is_scratch, is_surely_model};
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::attempt::attempt_directory::AttemptDirectory;
@@ -28,63 +35,6 @@ pub(crate) const TEMPORARY_PLACES: [(&str, &str); 2] =
     [(TEMPORARY, ""), (HOME, AttemptDirectory::HOME)];
 /// Prefix of outputs that the job added to its data sets through a variable or a symlink.
 pub(crate) const ADDED: &str = "@data/";
-/// Beside those that [`is_model`] knows.
-const MODEL_ENDINGS: [&str; 21] = [
-    "model.txt",
-    "model.json",
-    "booster.txt",
-    "booster.json",
-    ".skops",
-    ".dill",
-    ".eqx",
-    "model.tar",
-    "checkpoint.tar",
-    ".pth.tar",
-    ".pt.tar",
-    ".ckpt.tar",
-    ".sav",
-    ".cbm",
-    ".ubj",
-    ".model",
-    ".pb",
-    ".tflite",
-    ".hdf5",
-    ".pdparams",
-    ".weights",
-];
-/// In a directory from `tempfile`, a file with one of these extensions or none is scratch data, unless its content is serialized.
-const SCRATCH_EXTENSIONS: [&str; 9] = ["", "lock", "pid", "tmp", "log", "sh", "py", "so", "o"];
-/// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
-const SCRATCH: [&str; 12] = [
-    ".",
-    "tmp",
-    "torch",
-    "triton",
-    "pip-",
-    "uv-",
-    "pymp-",
-    "joblib_",
-    "pytest-",
-    "matplotlib-",
-    "hsperf",
-    "tfhub",
-];
-const TRAINED_WORDS: [&str; 8] = [
-    "best",
-    "last",
-    "final",
-    "epoch",
-    "ckpt",
-    "checkpoints",
-    "results",
-    "runs",
-];
-const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite \
-    .txt .jsonl .xlsx .png .jpg .svg .pdf";
-/// Files of these formats may be results too, unless a path has one of [`TOOLS`].
-const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
-const TOOLS: &str = "matplotlib triton torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
-    poetry virtualenv Ultralytics keras.json mlflow/telemetry /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
 /// The entries at the top of a virtual environment that its packages fill.
 const OF_ENVIRONMENT: [&str; 8] = [
     "bin", "etc", "include", "lib", "lib64", "man", "share", "src",
@@ -106,19 +56,6 @@ const MAX_OWN_CACHE_DEPTH: usize = 3;
 const MAX_OPENED: usize = 500;
 pub(super) const BELOW_START: &str = "save results below the working directory";
 
-fn directory_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(directory, _)| directory)
-}
-
-/// `.bin`, `.npz` and pickles are as often data as they are weights.
-pub(crate) fn is_surely_model(path: &str) -> bool {
-    let path = [".gz", ".xz", ".bz2", ".z"]
-        .iter()
-        .fold(path, |path, ending| path.trim_end_matches(ending));
-    is_model(path) && (!path.ends_with(".bin") || path.contains("model"))
-        || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
-}
-
 /// Tests the first bytes of files below `at`, and fails all after [`MAX_OPENED`].
 fn content_test(at: (&Path, &str), test: fn(&[u8]) -> bool) -> impl FnMut(&str) -> bool {
     let mut budget = 0..MAX_OPENED;
@@ -131,113 +68,6 @@ fn content_test(at: (&Path, &str), test: fn(&[u8]) -> bool) -> impl FnMut(&str) 
                 .is_ok()
             && test(&start)
     }
-}
-
-/// Whether neither a tool nor a download is known to put a file there.
-fn may_be_own(path: &str) -> bool {
-    !is_of_tool(path) && !is_download(path)
-}
-
-pub(super) fn is_named_like_result(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or_default();
-    let is_code = [".py", ".pyc", ".sh", ".so", ".lock", ".pid"]
-        .iter()
-        .any(|end| name.ends_with(end));
-    let extension = name.rsplit_once('.').map(|(_, extension)| extension);
-    let is_data = DATA_EXTENSIONS
-        .split(' ')
-        .any(|known| Some(known) == extension)
-        && !is_of_tool(path);
-    (is_data || RESULT_WORDS.split(' ').any(|word| name.contains(word)))
-        && !is_code
-        && !is_download(path)
-}
-
-/// Whether more than its extension is typical of a result.
-pub(super) fn has_result_word(path: &str) -> bool {
-    let name = &path[directory_of(path).len()..];
-    let mut words = RESULT_WORDS.split(' ');
-    words.any(|word| !word.starts_with('.') && name.contains(word)) && is_named_like_result(name)
-}
-
-fn is_figure(path: &str) -> bool {
-    [".png", ".pdf"].iter().any(|ending| path.ends_with(ending))
-}
-
-/// Unlike the state of a desktop program, which may be a database or have any name.
-fn is_surely_result(path: &str) -> bool {
-    let is_text = [".json", ".jsonl", ".txt"]
-        .iter()
-        .any(|end| path.ends_with(end));
-    let words = ["result", "score", "metrics", "pred", "/runs/"];
-    is_table(path) || is_text && words.iter().any(|word| path.contains(word))
-}
-
-fn is_table(path: &str) -> bool {
-    [".csv", ".tsv", ".npy", ".parquet"]
-        .iter()
-        .any(|ending| path.ends_with(ending))
-}
-
-fn is_of_tool(path: &str) -> bool {
-    TOOLS.split(' ').any(|tool| path.contains(tool))
-}
-
-/// Whether a file in a hidden or scratch directory may be a result. People give such names to their own directories too.
-fn is_worth_naming(path: &str) -> bool {
-    let file = Path::new(path);
-    let extension = file.extension().unwrap_or_default();
-    let is_own = path.split_once('/').is_some_and(|(top, _)| {
-        let is_generated =
-            top.starts_with("tmp.") || top.starts_with("tmp") && top.len() == "tmpXXXXXXXX".len();
-        !(is_generated && SCRATCH_EXTENSIONS.iter().any(|known| extension == *known)
-            || ["lock", "pid"].iter().any(|known| extension == *known)
-            || path[directory_of(path).len()..].starts_with("/.")
-            || is_of_tool(path)
-            || is_download(path))
-    });
-    is_own || may_be_own_model(path) || is_named_like_result(path)
-}
-
-/// Libraries keep downloaded and temporary models in hidden and scratch directories, but not under such names.
-fn is_trained_model(path: &str) -> bool {
-    let mut words = path.split(|letter: char| !letter.is_ascii_alphabetic());
-    may_be_own_model(path) && words.any(|word| TRAINED_WORDS.contains(&word))
-}
-
-fn may_be_own_model(path: &str) -> bool {
-    is_surely_model(path) && !is_download(path)
-}
-
-/// The names of downloads in `torch.hub` end in a hash, as in `resnet18-f37072fd.pth`.
-fn is_saved_among_downloads(path: &str) -> bool {
-    let is_hash = |word: &str| word.len() >= 6 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let is_in_hub = ["/torch/hub", "/torch/hub/checkpoints"].contains(&directory_of(path));
-    is_in_hub && is_surely_model(path) && !path.split(['-', '_', '.']).any(is_hash)
-}
-
-fn is_download(path: &str) -> bool {
-    [
-        "/hub/",
-        "/huggingface/download/",
-        "cache",
-        ".keras/datasets",
-        ".ipython/profile_",
-        "_tf_kernels",
-        "notop.",
-        "tfhub",
-        "site-packages/",
-        ".muster",
-    ]
-    .iter()
-    .any(|part| path.contains(part))
-}
-
-pub(crate) fn is_scratch(path: &str) -> bool {
-    SCRATCH.iter().any(|start| path.starts_with(start))
-        || path.replace("/.hydra/", "/").contains("/.")
-        || path.ends_with(".cache")
-        || path.ends_with("/cache.db")
 }
 
 /// The files that are wanted, and neither empty nor hidden. A model or result counts wherever it is.
@@ -410,11 +240,7 @@ impl Selection {
             let inside = path.get(home.as_os_str().len()..).unwrap_or_default();
             // Programs keep their settings and state in hidden directories.
             if inside.contains("/.") {
-                let is_report = || {
-                    (is_figure(inside) || inside.ends_with(".txt"))
-                        && !inside.starts_with("/.config/")
-                        && is_in_new_directory(path)
-                };
+                let is_report = || !is_state(inside) && is_in_new_directory(path);
                 return may_be_own(inside)
                     && (is_surely_model(inside) || is_surely_result(inside) || is_report());
             }
@@ -454,6 +280,8 @@ impl Selection {
             }
             is_trained_model(path)
                 || is_saved_among_downloads(path)
+                // Tools have subdirectories.
+                || name.ends_with(".cache") && directory_of(path).is_empty() && may_be_own(path) && !is_state(path)
                 || may_be_own_model(path) && (path.contains("/model.") || !name.ends_with(".cache"))
                 || path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
                     && (is_named_like_result(path)
@@ -501,6 +329,9 @@ mod tests {
             (".app/results.json", true),
             (".app/a.csv", true),
             (".app/samples.txt", true),
+            (".app/policy.json", true),
+            (".app/embeddings.bin", true),
+            (".app/machine-id", false),
             (".local/share/study/curve.png", true),
             (".app/state.json", false),
             (".keras/run1/best.keras", true),
