@@ -365,6 +365,15 @@ fn is_counter(word: &str) -> bool {
     word.ends_with("step") || is_among(word, COUNTERS)
 }
 
+/// A count of this name is a result even if it only grows.
+fn is_success(name: &str) -> bool {
+    let endings = ["correct", "solved", "wins", "won", "successes"];
+    parts(name)
+        .last()
+        .is_some_and(|last| endings.contains(&last))
+        || name.ends_with("correct")
+}
+
 /// Whether the text `before` a whole number ends with `word` and a sign, as a field other than a counter does.
 fn is_tally(word: &str, before: &str) -> bool {
     let name = before.trim_end().strip_suffix([':', '=']);
@@ -513,7 +522,7 @@ mod tests {
         ("Epoch N loss 0.5\nTest: 900N / 10000", "9002"),
         ("Epoch N loss 0.5 correct 9N of 100", "91"),
         ("Epoch N acc 452/500 loss 0.1860", "452"),
-        ("Epoch N loss 0.5\nsolved 9N out of 100", "92"),
+        ("Epoch N loss 0.5\npassed 9N out of 100", "92"),
         ("-- Generation N --\n  Max 8N.0", "82.0"),
         ("agreement 0.N1 with the raters", "0.21"),
         ("Loss, mean of the last 100 steps: 2.4N", "2.42"),

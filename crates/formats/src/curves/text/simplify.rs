@@ -237,7 +237,7 @@ static UNNAMED_EPOCH: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\btrain: (?:(\d+) |\[(\d+)\] ?)(\[ *\d+/\d+)"));
 /// `Epoch 1: 3/6 Loss`. Before other words, the fraction may count correct samples.
 static BARE_BATCH: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(epoch \d+)[:,]? (\d+/\d+)( +loss\b)"));
+    LazyLock::new(|| compiled(r"(?-u)\b(epoch \d+)[:,]? +(\d+ ?/ ?\d+)( +loss\b)"));
 /// `loss0.691`.
 static TOUCHING: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(loss|acc)(\d+\.\d+(?:[ ,;|]|-\||$))"));

@@ -1,9 +1,12 @@
 //! The names and values of results in one line.
 
+mod splits;
+
 use std::sync::LazyLock;
 
 use regex::Regex;
 
+use self::splits::{Run, Written, split_after, with_splits};
 use super::placeholders::{self, ABSENT};
 use super::{NOISE, best, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
@@ -13,8 +16,6 @@ use crate::curves::unread::{is_long, names_no_result};
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// After one of these, a name is part of a sentence.
 const PROSE: &str = "with the to from of at and a an in for than by on is was if";
-/// Less common names for a part of the data.
-const OTHER_DATA: &str = "tr trn trainset va vld valset te tst testset devset cv oof oob ood heldout held holdout external unseen";
 /// These count only beside a result, with a counter or below an epoch.
 const OF_OPTIMIZER: [&str; 4] = ["lr", "learning_rate", "grad_norm", "gnorm"];
 
@@ -52,84 +53,6 @@ static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
 static REST_OF_NAME: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^((?:[ -][a-z]+| \d+)*[ -][a-z]+) ?[:=] *[-+]?\d"));
 
-/// A result as it is written.
-struct Written<'a> {
-    name: String,
-    value: f64,
-    /// The last split that the line named before it, and whether that stands for all results after it.
-    split: Option<(&'a str, bool)>,
-    /// It is in a group such as `best so far: …`.
-    is_best: bool,
-}
-
-/// Gives a name without a split that of the results before it, as in `valid loss 5.5, ppl 254`, unless the line also has that name.
-///
-/// Where other results come first, as in `loss 1, val loss 2, acc 3`, a split in one name describes only names that are repeated.
-fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
-    let name = |at: usize, one: &Written<'_>| {
-        let has_split = OF_OPTIMIZER.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
-        let (split, is_label) = one.split.filter(|_| !has_split)?;
-        if parts(&one.name).next() == Some(split) {
-            return None;
-        }
-        if split == "best"
-            && parts(&one.name).any(|part| is_among(part, "best cur current last final"))
-        {
-            return None;
-        }
-        let name = format!("{split}_{}", one.name);
-        // In `train loss 1, loss 2, recall 3`, the plain `loss` starts other results.
-        let has_ended = (1..at).any(|plain| {
-            let described = format!("{split}_{}", written[plain].name);
-            written[..plain].iter().any(|other| other.name == described)
-        });
-        let is_label = is_label && !has_ended;
-        let is_repeated = written[..at].iter().any(|other| other.name == one.name);
-        ((is_label || is_repeated) && written.iter().all(|other| other.name != name))
-            .then_some(name)
-    };
-    let named = written.iter().enumerate();
-    Vec::from_iter(named.map(|(at, one)| {
-        let name = name(at, one).unwrap_or_else(|| one.name.clone());
-        let is_marked = one.is_best && !name.contains("best") && !OF_OPTIMIZER.contains(&&*name);
-        (
-            if is_marked {
-                format!("best_{name}")
-            } else {
-                name
-            },
-            one.value,
-        )
-    }))
-}
-
-/// What becomes of `split` at a name without one. In `train loss 1 | cv loss 2 acc 3`, another group starts at `cv`.
-fn split_after<'a>(
-    split: (&'a str, bool),
-    (before, words): (&str, &'a str),
-    written: &[Written<'_>],
-) -> Option<(&'a str, bool)> {
-    let is_same = |word: &&str| {
-        word.get(..3)
-            .is_some_and(|start| split.0.starts_with(start))
-    };
-    let first = parts(words).next().filter(|word| !is_same(word));
-    let Some((first, last)) = first.zip(parts(words).skip(1).last()) else {
-        return Some(split);
-    };
-    let repeats = |one: &Written<'_>| parts(&one.name).last() == Some(last);
-    if is_split(first) || is_among(first, OTHER_DATA) {
-        Some((first, false))
-    } else if split.0.starts_with("train") && written.iter().any(repeats) {
-        // It may only be a part of the loss, but training is also what a plain name means.
-        before.contains(['|', ';']).then_some((first, false))
-    } else if is_among(first, "batch minibatch running") && written.iter().any(repeats) {
-        None
-    } else {
-        Some(split)
-    }
-}
-
 /// What a line reports.
 #[derive(Default)]
 pub(super) struct Reported {
@@ -163,7 +86,8 @@ fn all_values_in(
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
     let (mut written, mut reported, mut split) = (Vec::new(), Reported::default(), None);
-    let (mut end, mut result_end, mut count, mut is_best) = (0, 0, 0, false);
+    let (mut end, mut result_end, mut count) = (0, 0, 0);
+    let (mut is_best, mut run) = (false, Run::None);
     for found in VALUE.captures_iter(line) {
         let whole = found.get(0).expect("a match has group 0");
         let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
@@ -175,8 +99,6 @@ fn all_values_in(
             // Training is what a plain name means.
             split = (!word.starts_with("train")).then_some((word, true));
         }
-        let labels = telling_words(before).filter(|_| written.is_empty());
-        reported.words.extend(labels.map(str::to_owned));
         if best::starts_group(before) && !written.is_empty() {
             (is_best, split) = (true, None);
         } else if before.contains(['|', ')', ';']) {
@@ -184,30 +106,26 @@ fn all_values_in(
         }
         let words = found.name("name").map_or("", |name| name.as_str());
         let (label, words) = after_field(words, before);
-        (reported.words).extend(label.filter(|_| written.is_empty()).map(str::to_owned));
+        let labels = telling_words(before).chain(label);
+        (reported.words).extend(labels.filter(|_| written.is_empty()).map(str::to_owned));
         let words = own_words(words, &line[result_end..whole.start()]);
         let words = without_unit(words, line)
             .filter(|_| count > 1 && before == " ")
             .unwrap_or(words);
         let mut own_split = split_in(words, !has_counter && count == 1);
-        // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
-        let is_label = written.is_empty()
-            && reported.words.iter().filter(|word| is_split(word)).count() < 2
-            && (name_of(words, has_counter).is_some()
-                || parts(line).filter(|part| is_split(part)).count() < 2);
+        let is_label =
+            written.is_empty() && may_describe(line, &reported.words, words, has_counter);
         // The split in `eval time 1s` may be that of this field alone, so it only tells the kind of line.
         let is_of_other = |_: &mut &str| is_label && has_counter && measures_work(words);
         (reported.words).extend(own_split.take_if(is_of_other).map(str::to_owned));
         let group = || split_after(split?, (before, words), &written);
-        let own_split = own_split.map(|word| (word, is_label));
-        split = own_split.or_else(group);
+        run = run.after(before, words, own_split.is_some() && !written.is_empty());
+        split = own_split.map(|word| (word, is_label)).or_else(group);
 
-        let text = &found["value"];
-        let has_sign = whole.as_str().contains([':', '=']);
+        let (text, has_sign) = (&found["value"], whole.as_str().contains([':', '=']));
         let is_metric = || has_only_metrics || is_measured_on_split(line, words, text, &has_curve);
-        let name = name_of(words, has_counter)
-            .or_else(|| (has_counter && has_sign && is_metric()).then(|| words.to_owned()))
-            .or_else(|| (words == "hr" && line.contains("ndcg")).then(|| words.to_owned()));
+        let is_named = || has_counter && has_sign && is_metric() || is_hit_rate(words, line);
+        let name = name_of(words, has_counter).or_else(|| is_named().then(|| words.to_owned()));
         let Some(name) = name.filter(|_| !changes_name(before)) else {
             continue;
         };
@@ -225,6 +143,7 @@ fn all_values_in(
                 name,
                 value,
                 split,
+                run,
                 is_best,
             });
         }
@@ -236,6 +155,18 @@ fn all_values_in(
         reported.values = with_splits(&written);
     }
     reported
+}
+
+/// Whether a split in the `name` after these `labels` describes the line. In `train time 9s, eval time 1s, loss 1.4`, neither does.
+fn may_describe(line: &str, labels: &[String], name: &str, has_counter: bool) -> bool {
+    labels.iter().filter(|word| is_split(word)).count() < 2
+        && (name_of(name, has_counter).is_some()
+            || parts(line).filter(|part| is_split(part)).count() < 2)
+}
+
+/// Elsewhere, `hr` may be hours or a heart rate.
+fn is_hit_rate(name: &str, line: &str) -> bool {
+    name == "hr" && line.contains("ndcg")
 }
 
 /// The split that the text before a name sets.

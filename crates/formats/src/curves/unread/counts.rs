@@ -1,11 +1,11 @@
-//! Tells a whole number that is a result, as in `epoch 4: loss 0.4, errors 17`, from a count of the work done, which never falls below its start.
+//! Tells a whole number that is a result, as in `epoch 4: loss 0.4, errors 17`, from a count of the work done, which falls only to its start.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{GROUPS, MAX_SHAPES, has_unit, is_counter, names_no_result};
+use super::{GROUPS, MAX_SHAPES, has_unit, is_counter, is_success, names_no_result};
 use crate::curves::names::{is_among, parts};
 use crate::curves::text::compiled;
 
@@ -14,15 +14,15 @@ static FIELD: LazyLock<Regex> =
 
 #[derive(Debug, Default)]
 pub(super) struct Counts {
-    /// By the name of the field.
-    first: HashMap<String, f64>,
+    /// The first and the latest value, by the name of the field.
+    values: HashMap<String, (f64, f64)>,
 }
 
 impl Counts {
     /// The first such result in a line that has a counter.
     pub(super) fn result_in<'a>(&mut self, line: &'a str, used: &[f64]) -> Option<&'a str> {
-        if self.first.len() >= MAX_SHAPES {
-            self.first.clear();
+        if self.values.len() >= MAX_SHAPES {
+            self.values.clear();
         }
         FIELD.captures_iter(line).find_map(|found| {
             let (name, text) = (found.get(1)?.as_str(), found.get(2)?);
@@ -36,8 +36,51 @@ impl Counts {
             {
                 return None;
             }
-            let first = *self.first.entry(name.to_owned()).or_insert(value);
-            (value < first || value > first && name.ends_with("correct")).then_some(text.as_str())
+            let (first, latest) = self.values.entry(name.to_owned()).or_insert((value, value));
+            let has_fallen = value < std::mem::replace(latest, value);
+            let is_result = value < *first || value > *first && (has_fallen || is_success(name));
+            is_result.then_some(text.as_str())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::curves::lines::{Line, LineMetrics};
+
+    #[test]
+    fn a_whole_number_that_counts_no_work_is_quoted() {
+        for (form, values, is_quoted) in [
+            ("epoch E loss 0.E5 solved: N", [12, 15, 15, 19], true),
+            ("epoch E loss 0.E5 solved N/50", [7, 14, 21, 28], true),
+            (
+                "Episode E finished after N timesteps",
+                [20, 90, 45, 150],
+                true,
+            ),
+            ("Episode E length: N", [20, 90, 45, 150], true),
+            (
+                "Episode E\tLast length: N\tAverage length: 77",
+                [20, 90, 45, 150],
+                true,
+            ),
+            ("epoch E loss 0.E5 seen N", [64, 128, 64, 128], false),
+        ] {
+            let mut metrics = LineMetrics::default();
+            for (count, value) in (1..).zip(values) {
+                let text = form
+                    .replace("E ", &format!("{count} "))
+                    .replace("E\t", &format!("{count}\t"));
+                metrics.read(Line {
+                    text: &text
+                        .replace(".E", &format!(".{count}"))
+                        .replace('N', &value.to_string()),
+                    is_stdout: true,
+                    is_redrawn: false,
+                    at_ms: 0,
+                });
+            }
+            assert_eq!(!metrics.take_warnings().is_empty(), is_quoted, "{form}");
+        }
     }
 }

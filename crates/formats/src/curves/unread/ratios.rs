@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{MAX_SHAPES, is_counter};
+use super::{MAX_SHAPES, is_counter, is_success};
 use crate::curves::names::{is_result, parts};
 use crate::curves::text::compiled;
 
@@ -41,7 +41,7 @@ impl Ratios {
             if is_of_counter || count > total || used.iter().any(is_share) {
                 return None;
             }
-            if is_result(name) || name == "correct" {
+            if is_result(name) || is_success(name) {
                 return Some(text.as_str());
             }
             let words = before.replace(|letter: char| !letter.is_alphabetic(), "");

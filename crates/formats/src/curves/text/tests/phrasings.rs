@@ -670,3 +670,29 @@ fn a_hit_rate_is_a_result_beside_ndcg() {
     assert_eq!(read(line), "hr@2=0.75 ndcg@2=0.5");
     assert_eq!(read("epoch 2 hr 0.75 loss 1.5"), "loss@2=1.5");
 }
+
+#[test]
+fn a_later_split_describes_the_repeated_names_and_the_group_after_it() {
+    for (line, expected) in [
+        (
+            "train loss 1 test acc 2 loss 3",
+            "train_loss test_acc test_loss",
+        ),
+        (
+            "train loss 1 val acc 2 f1 3 test acc 4 f1 5",
+            "train_loss val_acc val_f1 test_acc test_f1",
+        ),
+        ("loss 1 | val acc 2 auc 3 | kl 4", "loss val_acc val_auc kl"),
+        ("loss 1, val loss 2, acc 3", "loss val_loss acc"),
+    ] {
+        let points = read(&format!("epoch 4 {line}"));
+        let names = points.split(' ').flat_map(|point| point.split('@').next());
+        assert_eq!(Vec::from_iter(names).join(" "), expected, "{line}");
+    }
+}
+
+#[test]
+fn the_batches_of_fairseq_are_steps() {
+    let lines = "epoch 001:     50 / 150 loss=4.5, ppl=22.5\nepoch 002:     50 / 150 loss=3.5";
+    assert_eq!(read(lines), "loss@50=4.5 ppl@50=22.5 loss@200=3.5");
+}

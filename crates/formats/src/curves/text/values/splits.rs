@@ -1,0 +1,117 @@
+//! Which results of a line a split describes.
+
+use super::OF_OPTIMIZER;
+use crate::curves::names::{is_among, is_result, is_split, parts};
+
+/// Less common names for a part of the data.
+const OTHER_DATA: &str = "tr trn trainset va vld valset te tst testset devset cv oof oob ood heldout held holdout external unseen";
+
+/// A result as it is written.
+pub(super) struct Written<'a> {
+    pub(super) name: String,
+    pub(super) value: f64,
+    /// The last split that the line named before it, and whether that stands for all results after it.
+    pub(super) split: Option<(&'a str, bool)>,
+    pub(super) run: Run,
+    /// It is in a group such as `best so far: …`.
+    pub(super) is_best: bool,
+}
+
+/// Results that directly follow one whose split is not the line's first, as `auc` does in `loss 1 | val acc 2 auc 3`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Run {
+    None,
+    Plain,
+    AfterBar,
+}
+
+impl Run {
+    /// At the field with these `words`, which follow the text `before`.
+    pub(super) fn after(self, before: &str, words: &str, has_later_split: bool) -> Self {
+        if !is_result(words) || words.starts_with("train") {
+            Self::None
+        } else if has_later_split && before.contains('|') {
+            Self::AfterBar
+        } else if has_later_split {
+            Self::Plain
+        } else if ["", ","].contains(&before.trim()) && !parts(words).any(is_split) {
+            self
+        } else {
+            Self::None
+        }
+    }
+}
+
+/// Gives a name without a split that of the results before it, as in `valid loss 5.5, ppl 254`, unless the line also has that name.
+///
+/// Where other results come first, as in `loss 1, val loss 2, acc 3`, a split in one name describes only names that are repeated,
+/// with or without a split, and those in its own group between bars.
+pub(super) fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
+    let name = |at: usize, one: &Written<'_>| {
+        let has_split = OF_OPTIMIZER.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
+        let (split, is_label) = one.split.filter(|_| !has_split)?;
+        if parts(&one.name).next() == Some(split) {
+            return None;
+        }
+        if split == "best"
+            && parts(&one.name).any(|part| is_among(part, "best cur current last final"))
+        {
+            return None;
+        }
+        let name = format!("{split}_{}", one.name);
+        // In `train loss 1, loss 2, recall 3`, the plain `loss` starts other results.
+        let has_ended = (1..at).any(|plain| {
+            let described = format!("{split}_{}", written[plain].name);
+            written[..plain].iter().any(|other| other.name == described)
+        });
+        let is_label = (is_label || one.run == Run::AfterBar) && !has_ended;
+        let is_same = |(place, other): (usize, &Written<'_>)| {
+            let rest = parts(&other.name).filter(|part| !is_split(part));
+            place != at && rest.eq(parts(&one.name))
+        };
+        let is_repeated = written[..at].iter().any(|other| other.name == one.name)
+            || one.run == Run::Plain && written.iter().enumerate().any(is_same);
+        ((is_label || is_repeated) && written.iter().all(|other| other.name != name))
+            .then_some(name)
+    };
+    let named = written.iter().enumerate();
+    Vec::from_iter(named.map(|(at, one)| {
+        let name = name(at, one).unwrap_or_else(|| one.name.clone());
+        let is_marked = one.is_best && !name.contains("best") && !OF_OPTIMIZER.contains(&&*name);
+        (
+            if is_marked {
+                format!("best_{name}")
+            } else {
+                name
+            },
+            one.value,
+        )
+    }))
+}
+
+/// What becomes of `split` at a name without one. In `train loss 1 | cv loss 2 acc 3`, another group starts at `cv`.
+pub(super) fn split_after<'a>(
+    split: (&'a str, bool),
+    (before, words): (&str, &'a str),
+    written: &[Written<'_>],
+) -> Option<(&'a str, bool)> {
+    let is_same = |word: &&str| {
+        word.get(..3)
+            .is_some_and(|start| split.0.starts_with(start))
+    };
+    let first = parts(words).next().filter(|word| !is_same(word));
+    let Some((first, last)) = first.zip(parts(words).skip(1).last()) else {
+        return Some(split);
+    };
+    let repeats = |one: &Written<'_>| parts(&one.name).last() == Some(last);
+    if is_split(first) || is_among(first, OTHER_DATA) {
+        Some((first, false))
+    } else if split.0.starts_with("train") && written.iter().any(repeats) {
+        // It may only be a part of the loss, but training is also what a plain name means.
+        before.contains(['|', ';']).then_some((first, false))
+    } else if is_among(first, "batch minibatch running") && written.iter().any(repeats) {
+        None
+    } else {
+        Some(split)
+    }
+}
