@@ -58,12 +58,9 @@ mod tests {
     fn read(form: &str, values: &[&str]) -> (String, bool) {
         let mut metrics = LineMetrics::default();
         for (step, value) in values.iter().enumerate() {
-            metrics.read(Line {
-                text: &form.replace('S', &step.to_string()).replace('V', value),
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
+            metrics.read(Line::plain(
+                &form.replace('S', &step.to_string()).replace('V', value),
+            ));
         }
         let points = metrics.take(u64::MAX).into_iter();
         let losses = points.filter(|(point, _)| point.tag == "loss");

@@ -100,7 +100,7 @@ pub(super) fn in_split(
 
 #[cfg(test)]
 mod tests {
-    use crate::curves::lines::{Line, LineMetrics};
+    use crate::curves::lines::LineMetrics;
 
     #[test]
     fn dicts_with_different_labels_never_share_a_curve() {
@@ -130,14 +130,7 @@ mod tests {
                 let mut metrics = LineMetrics::default();
                 let mut names = Vec::new();
                 for label in labels {
-                    for text in format!("{label} {dict}").lines() {
-                        metrics.read(Line {
-                            text,
-                            is_stdout: true,
-                            is_redrawn: false,
-                            at_ms: 0,
-                        });
-                    }
+                    metrics.read_text(&format!("{label} {dict}"));
                     // A stated point also keeps its plain name, in a form that yields to others.
                     let points = metrics.take(u64::MAX).into_iter();
                     names.extend(

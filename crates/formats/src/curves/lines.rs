@@ -61,6 +61,18 @@ pub struct Line<'a> {
     pub at_ms: u64,
 }
 
+impl<'a> Line<'a> {
+    /// A finished line of standard output, whose time does not matter.
+    pub(super) fn plain(text: &'a str) -> Self {
+        Self {
+            text,
+            is_stdout: true,
+            is_redrawn: false,
+            at_ms: 0,
+        }
+    }
+}
+
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
 pub struct LineMetrics {
@@ -130,15 +142,14 @@ impl LineMetrics {
     /// The points that a program would get by printing this text.
     pub(super) fn points_in(text: &str) -> impl Iterator<Item = Scalar> + use<> {
         let mut metrics = Self::default();
-        for text in text.lines() {
-            metrics.read(Line {
-                text,
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
-        }
+        metrics.read_text(text);
         metrics.take(u64::MAX).into_iter().map(|(point, _)| point)
+    }
+
+    pub(super) fn read_text(&mut self, text: &str) {
+        for text in text.lines() {
+            self.read(Line::plain(text));
+        }
     }
 
     /// Reads no line that the patterns do not match.

@@ -36,7 +36,7 @@ impl Mixtures {
 
 #[cfg(test)]
 mod tests {
-    use crate::curves::lines::{Line, LineMetrics};
+    use crate::curves::lines::LineMetrics;
 
     #[test]
     fn a_long_list_names_plain_curves_first_and_counts_the_rest() {
@@ -53,14 +53,7 @@ mod tests {
                 "epoch 1 loss 2\nLoaded 5 validation samples\nacc: 0.5\nepoch 2 loss 1\nLoaded 9 {last} samples\nacc: 0.75\n"
             );
             let mut metrics = LineMetrics::default();
-            for text in log.lines() {
-                metrics.read(Line {
-                    text,
-                    is_stdout: true,
-                    is_redrawn: false,
-                    at_ms: 0,
-                });
-            }
+            metrics.read_text(&log);
             assert_eq!(metrics.disorder().len(), count, "{last}");
         }
     }
@@ -86,14 +79,7 @@ mod tests {
         ] {
             let mut metrics = LineMetrics::default();
             for (outer, inner) in [("1", "1"), ("1", "2"), ("2", "1"), ("2", "2")] {
-                for text in form.replace('O', outer).replace('I', inner).lines() {
-                    metrics.read(Line {
-                        text,
-                        is_stdout: true,
-                        is_redrawn: false,
-                        at_ms: 0,
-                    });
-                }
+                metrics.read_text(&form.replace('O', outer).replace('I', inner));
             }
             metrics.take(u64::MAX);
             assert_eq!(metrics.disorder().len(), usize::from(is_mixed), "{form}");

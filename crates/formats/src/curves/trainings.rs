@@ -15,6 +15,8 @@ pub(super) struct TrainerRuns {
     /// The last epoch of the training that has just ended, in hundredths.
     ended: Option<u32>,
     earlier: usize,
+    /// A training started beyond the last epoch of the one before it.
+    has_continued: bool,
 }
 
 impl TrainerRuns {
@@ -26,6 +28,7 @@ impl TrainerRuns {
             // An evaluation of the finished model has its last epoch, and a resumed training a later one.
             let is_new = epoch < ended || epoch == ended && (has("loss") || is_summary);
             self.earlier += usize::from(is_new);
+            self.has_continued |= epoch > ended;
             self.ended.take_if(|_| is_new || epoch > ended);
         }
         self.ended = epoch.filter(|_| is_summary).or(self.ended);
@@ -37,9 +40,16 @@ impl TrainerRuns {
 
     pub(super) fn warning(&self) -> Option<String> {
         let count = self.earlier + 1;
-        (count > 1).then(|| {
+        let numbered = (count > 1).then(|| {
             format!("the Trainer ran {count} trainings, so the curves of the later ones have names such as train_loss/{count}")
-        })
+        });
+        let continued = self.has_continued.then(|| {
+            "the Trainer logged a later epoch after its training ended, so it counts as resumed; run any other training as its own job".to_owned()
+        });
+        numbered
+            .into_iter()
+            .chain(continued)
+            .reduce(|first, second| format!("{first}; {second}"))
     }
 }
 
@@ -115,19 +125,12 @@ impl Jumps {
 
 #[cfg(test)]
 mod tests {
-    use crate::curves::lines::{Line, LineMetrics};
+    use crate::curves::lines::LineMetrics;
 
     /// The names and steps of the losses, and the warnings.
     fn read(text: &str) -> (String, String) {
         let mut metrics = LineMetrics::default();
-        for text in text.lines() {
-            metrics.read(Line {
-                text,
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
-        }
+        metrics.read_text(text);
         let points = metrics.take(u64::MAX).into_iter().map(|(point, _)| point);
         let losses = points.filter(|point| point.tag.contains("loss"));
         let losses = Vec::from_iter(losses.map(|point| format!("{}@{}", point.tag, point.step)));
@@ -154,6 +157,7 @@ mod tests {
             let (points, warnings) = read(&(first.clone() + &logged(step, fields, epoch)));
             assert_eq!(points, format!("loss@8 train_loss@8 {expected}"));
             assert_eq!(warnings.contains("2 trainings"), expected.contains("/2"));
+            assert_eq!(warnings.contains("counts as resumed"), step == 12);
         }
     }
 

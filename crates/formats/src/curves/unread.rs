@@ -490,12 +490,7 @@ mod tests {
                 if metrics.skips(text.as_bytes(), true, 0) {
                     continue;
                 }
-                metrics.read(Line {
-                    text,
-                    is_stdout: true,
-                    is_redrawn: false,
-                    at_ms: 0,
-                });
+                metrics.read(Line::plain(text));
             }
         }
         metrics.take_warnings()

@@ -25,12 +25,9 @@ impl Counting {
     pub fn read(&mut self, console: &str, patterns: Vec<MetricPattern>) {
         let mut metrics = LineMetrics::new(patterns, false);
         for line in console.lines() {
-            metrics.read(Line {
-                text: line.trim_end().rsplit('\r').next().unwrap_or_default(),
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
+            metrics.read(Line::plain(
+                line.trim_end().rsplit('\r').next().unwrap_or_default(),
+            ));
         }
         let (of_text, of_dicts) = (metrics.text.steps.epochs, metrics.steps.epochs);
         self.epochs = Epochs {
@@ -85,12 +82,7 @@ mod tests {
             let mut earlier = Counting::default();
             earlier.read(&[line(1, 0), line(1, 1), line(2, 2)].concat(), Vec::new());
             let mut metrics = LineMetrics::new(Vec::new(), true).counting(earlier);
-            metrics.read(Line {
-                text: &line(3, 3),
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
+            metrics.read(Line::plain(&line(3, 3)));
             assert_eq!(metrics.take(u64::MAX)[0].0.step, expected);
         }
     }

@@ -105,12 +105,7 @@ mod tests {
             ),
         ] {
             for text in ["step 5 loss 0.5 acc 0.1", "step 9 loss 0.4 acc 0.2"] {
-                metrics.read(Line {
-                    text,
-                    is_stdout: true,
-                    is_redrawn: false,
-                    at_ms: 0,
-                });
+                metrics.read(Line::plain(text));
             }
             assert_eq!(metrics.take(u64::MAX).len(), 2);
             assert!(metrics.disorder()[0].contains(expected));

@@ -48,12 +48,7 @@ fn a_dict_without_a_step_gets_that_of_its_own_counter_or_of_its_line() {
         ),
     ] {
         let mut metrics = LineMetrics::default();
-        metrics.read(Line {
-            text,
-            is_stdout: true,
-            is_redrawn: false,
-            at_ms: 0,
-        });
+        metrics.read(Line::plain(text));
         let found = metrics
             .take(u64::MAX)
             .into_iter()
@@ -63,14 +58,7 @@ fn a_dict_without_a_step_gets_that_of_its_own_counter_or_of_its_line() {
 }
 
 fn read(metrics: &mut LineMetrics, lines: &str) -> String {
-    for text in lines.lines() {
-        metrics.read(Line {
-            text,
-            is_stdout: true,
-            is_redrawn: false,
-            at_ms: 0,
-        });
-    }
+    metrics.read_text(lines);
     let points = metrics.take(u64::MAX).into_iter();
     Vec::from_iter(points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value)))
         .join(" ")
@@ -431,12 +419,7 @@ fn an_evaluation_before_the_trainer_starts_is_its_step_zero() {
         .lines()
         .chain([&" ".repeat(20), " 50%|## | 5/10 [00:01<00:01]"])
     {
-        metrics.read(Line {
-            text,
-            is_stdout: true,
-            is_redrawn: false,
-            at_ms: 0,
-        });
+        metrics.read(Line::plain(text));
     }
     let points = metrics
         .take(u64::MAX)
@@ -462,14 +445,7 @@ fn the_evaluations_at_the_trainers_start_are_in_their_curves() {
             start.join("\n")
         );
         let mut metrics = LineMetrics::default();
-        for text in text.lines() {
-            metrics.read(Line {
-                text,
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
-        }
+        metrics.read_text(&text);
         let points = metrics.take(u64::MAX).into_iter();
         let own =
             points.filter(|(point, form)| point.tag == "eval_b_loss" && *form == Form::Stated);

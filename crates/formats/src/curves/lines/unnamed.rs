@@ -105,12 +105,7 @@ mod tests {
                 .lines()
             {
                 if !metrics.skips(text.as_bytes(), true, 0) {
-                    metrics.read(Line {
-                        text,
-                        is_stdout: true,
-                        is_redrawn: false,
-                        at_ms: 0,
-                    });
+                    metrics.read(Line::plain(text));
                 }
             }
             assert_eq!(metrics.unnamed().is_some(), warns, "{form}");

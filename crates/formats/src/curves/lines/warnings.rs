@@ -190,12 +190,7 @@ mod tests {
                 .join("\n")
                 .lines()
             {
-                metrics.read(Line {
-                    text,
-                    is_stdout: true,
-                    is_redrawn: false,
-                    at_ms: 0,
-                });
+                metrics.read(Line::plain(text));
             }
             metrics.take(u64::MAX);
             let warnings = metrics.disorder();

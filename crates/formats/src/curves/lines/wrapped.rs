@@ -100,12 +100,7 @@ mod tests {
         let mut metrics = LineMetrics::default();
         for text in log.lines() {
             assert!(!metrics.skips(text.as_bytes(), true, 0));
-            metrics.read(Line {
-                text,
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
+            metrics.read(Line::plain(text));
         }
         let points = metrics.take(1_000).into_iter();
         let points = points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value));

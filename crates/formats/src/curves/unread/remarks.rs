@@ -52,7 +52,7 @@ impl Remarks {
 
 #[cfg(test)]
 mod tests {
-    use crate::curves::lines::{Line, LineMetrics};
+    use crate::curves::lines::LineMetrics;
 
     #[test]
     fn only_a_remark_whose_result_has_no_point_gets_a_warning() {
@@ -76,14 +76,7 @@ mod tests {
             ),
         ] {
             let mut metrics = LineMetrics::default();
-            for text in lines.lines() {
-                metrics.read(Line {
-                    text,
-                    is_stdout: true,
-                    is_redrawn: false,
-                    at_ms: 0,
-                });
-            }
+            metrics.read_text(lines);
             assert_eq!(metrics.disorder().len(), count, "{lines}");
         }
     }

@@ -63,21 +63,23 @@ impl Best {
         let pairs = hidden
             .filter_map(|(step, hidden)| Some((**own.get(&step.checked_add(shift)?)?, *hidden)));
         let pairs = Vec::from_iter(pairs.filter(|(value, hidden)| (value + hidden).is_finite()));
-        let agrees = |scale: &f64| {
-            (pairs.iter()).all(|(value, hidden)| self.is_same(*value, *scale, *hidden))
-        };
-        pairs.len() > 1 && SCALES.iter().any(agrees)
+        pairs.len() > 1 && self.agree(&pairs)
     }
 
     /// Whether a lesser source has as many points, and if so, whether they are the same ones in the same order.
     fn is_copied(&self) -> Option<bool> {
-        let agrees = |scale: &f64| {
-            let mut pairs = self.first.iter().zip(&self.first_hidden);
-            pairs.all(|(value, hidden)| {
+        let pairs = self.first.iter().zip(&self.first_hidden);
+        let pairs = Vec::from_iter(pairs.map(|(value, hidden)| (*value, *hidden)));
+        (self.count == self.hidden).then(|| self.agree(&pairs))
+    }
+
+    /// Whether one scale makes each finite value equal to its hidden one.
+    fn agree(&self, pairs: &[(f64, f64)]) -> bool {
+        SCALES.iter().any(|scale| {
+            pairs.iter().all(|(value, hidden)| {
                 !(value + hidden).is_finite() || self.is_same(*value, *scale, *hidden)
             })
-        };
-        (self.count == self.hidden).then(|| SCALES.iter().any(agrees))
+        })
     }
 }
 
