@@ -227,6 +227,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("encoding_rs", &["formats"]),
     ("globset", &["formats"]),
     ("prost", &["formats"]),
+    ("tar", &["formats"]),
     ("zip", &["formats"]),
     ("regex", &["formats", "clearml"]),
     // settings of programs beside the node

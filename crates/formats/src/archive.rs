@@ -1,4 +1,4 @@
-//! The content of ZIP archives and gzip files.
+//! The content of ZIP and tar archives, and of gzip files.
 
 use std::io::{self, Read, Seek};
 
@@ -7,32 +7,60 @@ pub fn gunzipped(file: impl Read) -> impl Read {
     flate2::read::MultiGzDecoder::new(file)
 }
 
+/// A file in an archive.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Member {
+    /// Its path in the archive.
+    pub name: String,
+    /// Its size and CRC-32.
+    pub checksum: (u64, u32),
+}
+
 /// The size and CRC-32 of every member that is not JSON, in ascending order.
 ///
 /// # Errors
 /// The file is no ZIP archive, or cannot be read.
 pub fn checksums(file: impl Read + Seek) -> io::Result<Vec<(u64, u32)>> {
-    checksums_where(file, |name| !name.ends_with(".json"))
+    let members = zip_members(file)?.into_iter();
+    let wanted = members.filter(|member| member.name.strip_suffix(".json").is_none());
+    let mut all = Vec::from_iter(wanted.map(|member| member.checksum));
+    all.sort_unstable();
+    Ok(all)
 }
 
-/// The size and CRC-32 of the members whose names pass a test, in ascending order.
+/// The members of a ZIP archive, in its order.
 ///
 /// # Errors
 /// The file is no ZIP archive, or cannot be read.
-pub fn checksums_where(
-    file: impl Read + Seek,
-    is_wanted: impl Fn(&str) -> bool,
-) -> io::Result<Vec<(u64, u32)>> {
+pub fn zip_members(file: impl Read + Seek) -> io::Result<Vec<Member>> {
     let mut archive = zip::ZipArchive::new(file)?;
-    let mut all = Vec::new();
-    for index in 0..archive.len() {
+    let count = archive.len();
+    let member = |index| {
         let member = archive.by_index_raw(index)?;
-        if is_wanted(member.name()) {
-            all.push((member.size(), member.crc32()));
-        }
-    }
-    all.sort_unstable();
-    Ok(all)
+        Ok(Member {
+            name: member.name().to_owned(),
+            checksum: (member.size(), member.crc32()),
+        })
+    };
+    (0..count).map(member).collect()
+}
+
+/// The members of a tar archive, in its order.
+///
+/// # Errors
+/// The file is no tar archive, or cannot be read.
+pub fn tar_members(file: impl Read) -> io::Result<Vec<Member>> {
+    let mut archive = tar::Archive::new(file);
+    let members = archive.entries()?.map(|entry| {
+        let mut entry = entry?;
+        let mut crc = flate2::CrcWriter::new(io::sink());
+        let size = io::copy(&mut entry, &mut crc)?;
+        Ok(Member {
+            name: String::from_utf8_lossy(&entry.path_bytes()).into_owned(),
+            checksum: (size, crc.crc().sum()),
+        })
+    });
+    members.collect()
 }
 
 /// The path below the top directory, the size and the CRC-32 of every member. `torch.save` names that directory after its file.
@@ -40,13 +68,9 @@ pub fn checksums_where(
 /// # Errors
 /// The file is no ZIP archive, or cannot be read.
 pub fn members(file: impl Read + Seek) -> io::Result<Vec<(String, u64, u32)>> {
-    let mut archive = zip::ZipArchive::new(file)?;
-    let count = archive.len();
-    let member = |index| {
-        let member = archive.by_index_raw(index)?;
-        let name = member.name();
-        let below = name.split_once('/').map_or(name, |(_, rest)| rest);
-        Ok((below.to_owned(), member.size(), member.crc32()))
+    let below_top = |Member { name, checksum }| {
+        let below = name.split_once('/').map_or(&*name, |(_, rest)| rest);
+        (below.to_owned(), checksum.0, checksum.1)
     };
-    (0..count).map(member).collect()
+    Ok(zip_members(file)?.into_iter().map(below_top).collect())
 }

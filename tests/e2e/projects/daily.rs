@@ -620,11 +620,20 @@ fn verify_compares_the_content_of_compressed_results() {
     let lab = Lab::new();
     let node = lab.one();
     let script = r#"
-import gzip, sys, time, zipfile
+import gzip, io, os, sys, tarfile, time, zipfile
 print("step 1 loss 0.5")
 path, member, varies = sys.argv[1:]
 text = f"id,dice\n1,0.{time.time_ns() if varies == 'content' else 5}\n".encode()
-if path.endswith(".gz"):
+if ".tar" in path or path.endswith(".tgz"):
+    with tarfile.open(path, "w:gz" if path.endswith("gz") else "w") as archive:
+        entry = tarfile.TarInfo(member)
+        entry.size, entry.mtime = len(text), time.time_ns() % 10**9
+        archive.addfile(entry, io.BytesIO(text))
+elif varies == "order":
+    with zipfile.ZipFile(path, "w") as archive:
+        for number, name in enumerate(sorted("abcdefghijklmnop", key=lambda _: os.urandom(8))):
+            archive.writestr(name + member, str(number))
+elif path.endswith(".gz"):
     with gzip.GzipFile(path, "wb", mtime=time.time_ns() % 10**9) as file:
         file.write(text)
 else:
@@ -643,6 +652,10 @@ else:
         ("submission.zip test.csv time", 0),
         ("ppo.zip policy.pth content", 3),
         ("logs.zip train.csv content", 0),
+        ("submission.zip .csv order", 3),
+        ("model.tar.gz model.pth content", 3),
+        ("model.tgz model.pth time", 0),
+        ("predictions.tar test.csv content", 3),
     ] {
         let job = ran(&node, &root, &format!("python3 t.py {arguments}"), &[]);
         let mut command = node.client(&["verify", &job.id]);

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 
 use api::VerifiedOutput;
-use formats::archive::{checksums, checksums_where, gunzipped, members};
+use formats::archive::{checksums, gunzipped, members, tar_members, zip_members};
 use types::ExperimentSpec;
 
 use super::files::is_checkpoint;
@@ -18,7 +18,7 @@ const MAX_CONTENT_BYTES: u64 = 8 << 30;
 
 impl Handle {
     /// Models do not decide the verdict if only their JSON descriptions and the names and times of their members differ.
-    /// In those of `PyTorch`, only the top directory may differ. Any other ZIP archive decides by the models and predictions in it.
+    /// In those of `PyTorch`, only the top directory may differ. Any other archive decides by the models and predictions in it.
     pub(super) async fn compare_archives(
         &self,
         spec: &ExperimentSpec,
@@ -33,8 +33,8 @@ impl Handle {
                     self.have_same(output, members).await?
                 }
                 (DIFFERENT, "gz") => self.have_same(output, content_hash).await?,
-                (LEFT_OUT, "zip") if !is_checkpoint(spec, &path) => {
-                    let results = move |file| checksums_where(file, |name| is_result(&path, name));
+                (LEFT_OUT, _) if is_archive(&path) && !is_checkpoint(spec, &path) => {
+                    let results = move |file| results_in(&path, file);
                     let [original, repeat] = self.contents(output, results).await?;
                     original == repeat
                 }
@@ -79,6 +79,23 @@ fn content_hash(file: File) -> io::Result<Vec<blake3::Hash>> {
     hasher.update_reader(io::Read::take(gunzipped(file), MAX_CONTENT_BYTES))?;
     let is_complete = hasher.count() < MAX_CONTENT_BYTES;
     Ok(Vec::from_iter(is_complete.then(|| hasher.finalize())))
+}
+
+fn is_archive(path: &str) -> bool {
+    let endings = [".zip", ".tar", ".tar.gz", ".tgz"];
+    endings.iter().any(|ending| path.ends_with(ending))
+}
+
+/// The checksums of an archive's results, in the order of their names. The names themselves may hold times.
+fn results_in(path: &str, file: File) -> io::Result<Vec<(u64, u32)>> {
+    let mut all = match path.rsplit('.').next() {
+        Some("zip") => zip_members(file),
+        Some("tar") => tar_members(io::BufReader::new(file)),
+        _ => tar_members(io::Read::take(gunzipped(file), MAX_CONTENT_BYTES)),
+    }?;
+    all.retain(|member| is_result(path, &member.name));
+    all.sort_unstable();
+    Ok(all.into_iter().map(|member| member.checksum).collect())
 }
 
 /// Whether a member of an archive is a model, an array or a prediction.

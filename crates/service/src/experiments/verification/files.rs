@@ -463,8 +463,9 @@ fn without_own_times(directory: &str, job: &Experiment) -> String {
 
 /// Files that nobody named include logs and checkpoints, which hold times. Where those differ, they do not decide the verdict.
 pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [VerifiedOutput]) {
-    const WITH_TIMES: [&str; 12] = [
-        "out", "err", "db", "sqlite", "wandb", "lock", "pid", "prof", "pdf", "zip", "tar", "xml",
+    const WITH_TIMES: [&str; 13] = [
+        "out", "err", "db", "sqlite", "wandb", "lock", "pid", "prof", "pdf", "zip", "tar", "tgz",
+        "xml",
     ];
     let named = &spec.outputs.paths;
     let is_in =
