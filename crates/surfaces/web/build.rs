@@ -29,7 +29,7 @@ fn main() -> io::Result<()> {
     let mut files = Vec::new();
     if let Err(error) = install(&work) {
         println!(
-            "cargo::warning=the web UI is left out ({error}); install Node.js 18 or later with npm, then run `cargo clean -p web` and build again"
+            "cargo::warning=the web UI is left out ({error}); install Node.js 26 or later with npm, then run `cargo clean -p web` and build again"
         );
         files.push(("/".to_owned(), PathBuf::from("src/missing.html")));
     } else {
@@ -75,7 +75,7 @@ fn install(work: &Path) -> io::Result<()> {
     let version = Command::new("node")
         .args([
             "-e",
-            "process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)",
+            "process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)",
         ])
         .status();
     if !version.is_ok_and(|status| status.success()) {

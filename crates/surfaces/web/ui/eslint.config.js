@@ -1,15 +1,18 @@
 import js from "@eslint/js";
+import { defineConfig } from "eslint/config";
 import hooks from "eslint-plugin-react-hooks";
 import ts from "typescript-eslint";
 
-export default ts.config(
+export default defineConfig(
   { ignores: ["dist", "test-results", "src/api/schema.d.ts"] },
   js.configs.recommended,
   ts.configs.strict,
-  hooks.configs["recommended-latest"],
+  hooks.configs.flat.recommended,
   {
     rules: {
       "react-hooks/exhaustive-deps": "error",
+      // It concerns the React Compiler, which the build does not use.
+      "react-hooks/incompatible-library": "off",
       "no-restricted-syntax": [
         "error",
         {

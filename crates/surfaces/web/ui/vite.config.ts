@@ -4,7 +4,13 @@ import { defineConfig } from "vite";
 const target = process.env.MLFLOW_TRACKING_URI ?? "http://127.0.0.1:7717";
 
 export default defineConfig({
-  // The content security policy allows no inline scripts or styles.
-  build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 1500, reportCompressedSize: false },
+  build: {
+    // The content security policy allows no inline scripts or styles.
+    assetsInlineLimit: 0,
+    chunkSizeWarningLimit: 1500,
+    reportCompressedSize: false,
+    // The libraries' "use client" matters only with server components.
+    rolldownOptions: { checks: { moduleLevelDirective: false } },
+  },
   server: { proxy: { "/api": { target, changeOrigin: true, secure: false, headers: { Origin: target } } } },
 });

@@ -1,12 +1,14 @@
 // Small building blocks of the pages.
 
-import type { ReactNode } from "react";
+import { useEffect, type ReactNode } from "react";
 import { Link } from "wouter";
 import { ago, date } from "../format";
 
 export function PageHeader(props: { title: string; badge?: ReactNode; children?: ReactNode }): ReactNode {
   const { title } = props;
-  document.title = `${title} · muster`;
+  useEffect(() => {
+    document.title = `${title} · muster`;
+  }, [title]);
   return (
     <div className="page-header">
       <h1>{title}</h1>

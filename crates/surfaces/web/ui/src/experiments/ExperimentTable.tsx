@@ -1,4 +1,13 @@
-import { flexRender, getCoreRowModel, useReactTable, type ColumnDef } from "@tanstack/react-table";
+import {
+  columnSizingFeature,
+  flexRender,
+  rowSelectionFeature,
+  rowSortingFeature,
+  tableFeatures,
+  useTable,
+  type ColumnDef,
+  type RowSelectionState,
+} from "@tanstack/react-table";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { useEffect, useMemo, useRef, type Dispatch, type ReactNode, type SetStateAction } from "react";
 import type { Summary } from "../api/client";
@@ -7,9 +16,12 @@ import { Ago, Badge, ExperimentLink, Tags } from "../components/layout";
 import { number, runTime } from "../format";
 
 const ROW_HEIGHT = 40;
-export type Selection = Record<string, boolean>;
+export type Selection = RowSelectionState;
 
-const SELECT: ColumnDef<Summary> = {
+const features = tableFeatures({ columnSizingFeature, rowSelectionFeature, rowSortingFeature });
+type Column = ColumnDef<typeof features, Summary>;
+
+const SELECT: Column = {
   id: "select",
   size: 40,
   enableSorting: false,
@@ -32,12 +44,12 @@ const SELECT: ColumnDef<Summary> = {
 };
 
 /** `id` is the field by which the server sorts. */
-function column(id: string, header: string, size: number, cell: (row: Summary) => ReactNode): ColumnDef<Summary> {
+function column(id: string, header: string, size: number, cell: (row: Summary) => ReactNode): Column {
   const enableSorting = !["time", "details"].includes(id);
   return { id, header, size, enableSorting, accessorFn: () => id, cell: ({ row }) => cell(row.original) };
 }
 
-function columnsOf(chosen: string[]): ColumnDef<Summary>[] {
+function columnsOf(chosen: string[]): Column[] {
   return [
     SELECT,
     column("name", "Name", 210, (row) => <ExperimentLink id={row.id} name={row.name} />),
@@ -72,7 +84,8 @@ export function ExperimentTable(props: {
   const { rows, loadMore, sort } = props;
   const chosen = JSON.stringify(props.columns);
   const sorting = sort ? [{ id: sort.replace(/^-/, ""), desc: sort.startsWith("-") }] : [];
-  const table = useReactTable({
+  const table = useTable({
+    features,
     data: rows,
     columns: useMemo(() => columnsOf(JSON.parse(chosen) as string[]), [chosen]),
     state: { sorting, rowSelection: props.selection },
@@ -85,7 +98,6 @@ export function ExperimentTable(props: {
     },
     onRowSelectionChange: props.onSelect,
     getRowId: (row) => row.id,
-    getCoreRowModel: getCoreRowModel(),
   });
   const scroller = useRef<HTMLDivElement>(null);
   const virtual = useVirtualizer({
@@ -105,8 +117,9 @@ export function ExperimentTable(props: {
       <table aria-label="Experiments" aria-rowcount={props.total + 1} style={{ minWidth: table.getTotalSize() }}>
         <thead>
           <tr>
-            {table.getFlatHeaders().map(({ id, column: one, getContext }) => {
-              const [direction, content] = [one.getIsSorted(), flexRender(one.columnDef.header, getContext())];
+            {table.getFlatHeaders().map((header) => {
+              const { id, column: one } = header;
+              const [direction, content] = [one.getIsSorted(), flexRender(one.columnDef.header, header.getContext())];
               return (
                 <th
                   key={id}
@@ -133,7 +146,7 @@ export function ExperimentTable(props: {
             const row = table.getRowModel().rows[index];
             return (
               <tr key={row?.id} aria-rowindex={index + 2} style={{ height: ROW_HEIGHT }}>
-                {row?.getVisibleCells().map((cell) => (
+                {row?.getAllCells().map((cell) => (
                   <td key={cell.id} className={cell.column.columnDef.meta as string | undefined}>
                     {flexRender(cell.column.columnDef.cell, cell.getContext())}
                   </td>
