@@ -14,10 +14,14 @@
 
 ARG CLOUD=ec2
 
-FROM rust:1.95-slim-bookworm AS source
+FROM node:26-bookworm-slim AS node
+
+FROM rust:1.100-slim-bookworm AS source
 RUN apt-get update \
- && apt-get install -y --no-install-recommends build-essential nodejs npm \
+ && apt-get install -y --no-install-recommends build-essential libatomic1 \
  && rm -rf /var/lib/apt/lists/*
+COPY --from=node /usr/local/ /opt/node/
+ENV PATH="/opt/node/bin:$PATH"
 WORKDIR /source
 COPY . .
 

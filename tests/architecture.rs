@@ -132,8 +132,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("tap-switch", &[]),
     // stands in for the NVIDIA driver in tests
     ("fake-nvml", &[]),
-    // stands in for a dependency of openraft (decision 011)
-    ("base2histogram", &[]),
     // a cluster of nothing but decisions
     (
         "simulations",
@@ -406,7 +404,7 @@ fn the_table_itself_keeps_the_rooms_apart() {
             // It serves the APIs of the tracking clients on its port.
             "surfaces" if *name == "rest" => may(&["core", "api", "service", "surfaces"]),
             "surfaces" => may(&["core", "api", "service"]),
-            "formats" | "patched" | "tests" => may(&[]),
+            "formats" | "tests" => may(&[]),
             _ if *name == "simulations" => may(&["core", "api", "formats", "capacity"]),
             _ => assert_eq!(*name, "muster", "an unknown room"),
         }

@@ -28,9 +28,9 @@ pub(super) fn extract<T: DeserializeOwned>(
             .max_by(|a, b| a.0.total_cmp(&b.0))
             .filter(|(score, _)| *score >= SIMILAR);
         let file = error
-            .metadata
-            .as_ref()
-            .and_then(|from| from.source.as_ref()?.file_path());
+            .origins()
+            .iter()
+            .find_map(|origin| origin.metadata.source.as_ref()?.file_path());
         let path = error.path.join(".");
         if file.is_none() && nearest.is_none() && error.path.len() == 1 && !ignored.contains(name) {
             ignored.push(name.clone());

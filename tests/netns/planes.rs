@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use types::BlobHash;
 
 use crate::harness::{FAR, Node, PATIENCE, counted, counting, wait_lines, wait_until};

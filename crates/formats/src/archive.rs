@@ -38,7 +38,7 @@ pub fn zip_members(file: impl Read + Seek) -> io::Result<Vec<Member>> {
     let member = |index| {
         let member = archive.by_index_raw(index)?;
         Ok(Member {
-            name: member.name().to_owned(),
+            name: member.name()?.into_owned(),
             checksum: (member.size(), member.crc32()),
         })
     };

@@ -1,7 +1,7 @@
 //! CSV tables as spreadsheets save and open them.
 
 /// Delimiters in order of preference.
-const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
+const DELIMITERS: [u8; 3] = *b",;\t";
 
 /// A row has more cells than the header, so its values cannot be assigned to columns.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -129,10 +129,7 @@ impl Drop for Switch {
             && !std::thread::panicking()
         {
             // A switch that died in the middle of a test would look like a fault of what was tested.
-            #[expect(clippy::panic, reason = "the test must fail")]
-            {
-                panic!("the switch has panicked");
-            }
+            panic!("the switch has panicked");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 
 /// Chances are per million: integers, so that a seed gives the same on every machine.
 const MILLION: u32 = 1_000_000;
@@ -46,7 +46,7 @@ impl Weather {
     }
 
     /// The delays after which copies of a frame arrive: none if it is lost, two if it is doubled.
-    pub(crate) fn draw(&self, chance: &mut impl Rng) -> Draw {
+    pub(crate) fn draw(&self, chance: &mut impl RngExt) -> Draw {
         // All chances are drawn for each frame, so that one setting does not shift the draws of the others.
         let lost = chance.random_range(0..MILLION) < self.loss_ppm;
         let doubled = chance.random_range(0..MILLION) < self.duplicate_ppm;
@@ -67,7 +67,7 @@ impl Weather {
         }
     }
 
-    fn delay(&self, chance: &mut impl Rng) -> Duration {
+    fn delay(&self, chance: &mut impl RngExt) -> Duration {
         let jitter = u64::try_from(self.jitter.as_micros()).unwrap_or(u64::MAX / 4);
         let drawn = Duration::from_micros(chance.random_range(0..=2 * jitter));
         (self.delay + drawn).saturating_sub(self.jitter)

@@ -207,6 +207,7 @@ async fn start_raft(
         acknowledged: Acknowledged::default(),
         transport: Arc::clone(transport),
         append_deadline: config.timing.election_max(),
+        heartbeat_interval: Duration::from_millis(config.timing.heartbeat_ms),
     };
     let node = Replica(config.node.clone());
     let machine = Machine::new(stores.clone());

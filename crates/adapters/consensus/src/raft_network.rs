@@ -8,7 +8,7 @@ use std::time::Duration;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, EntryPayload, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -18,7 +18,7 @@ use crate::archives::blocking;
 use crate::machine::SnapshotFile;
 use crate::raft_types::{RaftEntry, RaftVote, Replica, Types};
 use crate::transport::{Transport, TransportError};
-use crate::wire::{CHUNK_BYTES, Request, Response};
+use crate::wire::{AppendResponse, CHUNK_BYTES, Request, Response};
 
 type Rpc = RPCError<Types>;
 type Snapshot = openraft::type_config::alias::SnapshotOf<Types, SnapshotFile>;
@@ -85,6 +85,7 @@ pub(crate) struct Network {
     pub(crate) transport: Arc<dyn Transport>,
     /// Time for an append: its fsync on the other end is part of it, so a heartbeat is too short.
     pub(crate) append_deadline: Duration,
+    pub(crate) heartbeat_interval: Duration,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -94,6 +95,15 @@ impl RaftNetworkFactory<Types> for Network {
         Peer {
             node: target.0,
             network: self.clone(),
+            append_deadline: self.append_deadline,
+        }
+    }
+
+    /// openraft sends no heartbeat while the previous one is in flight, so a lost one must not outlast the interval.
+    async fn new_heartbeat_client(&mut self, target: Replica, node: &EmptyNode) -> Peer {
+        Peer {
+            append_deadline: self.heartbeat_interval,
+            ..self.new_client(target, node).await
         }
     }
 }
@@ -102,6 +112,7 @@ impl RaftNetworkFactory<Types> for Network {
 pub(crate) struct Peer {
     node: NodeId,
     network: Network,
+    append_deadline: Duration,
 }
 
 impl Peer {
@@ -226,44 +237,38 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         mut rpc: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, Rpc> {
+    ) -> Result<AppendResult<Types>, Rpc> {
+        // The result names the last entry that was sent, and openraft continues from there.
         let fit = entries_that_fit(rpc.entries.iter().map(size_of));
-        let is_cut = fit < rpc.entries.len();
         rpc.entries.truncate(fit);
-        let (vote, previous) = (rpc.vote.clone(), rpc.prev_log_id);
-        let last = rpc.entries.last().map(|entry| entry.log_id).or(previous);
+        let (vote, previous, last) = (rpc.vote.clone(), rpc.prev_log_id, rpc.last_log_id());
         let term = vote.leader_id.term;
         // What is known before it is asked: an answer that is overtaken by a later one is no news.
         let known = self.network.acknowledged.get(&self.node, term);
         let answer = self
-            .call(&Request::Append(rpc), self.network.append_deadline)
+            .call(&Request::Append(rpc), self.append_deadline)
             .await?;
         let Response::Append(response) = answer else {
             return Err(self.unexpected(&answer));
         };
-        let matching = match &response {
-            AppendEntriesResponse::Success => last,
-            AppendEntriesResponse::PartialSuccess(matching) => *matching,
-            AppendEntriesResponse::Conflict => {
-                let conflict = previous.map_or(0, |id| id.index);
-                if let Some(acknowledged) = known.filter(|known| conflict <= *known) {
+        let matching = match response {
+            AppendResponse::Success => last,
+            AppendResponse::PartialSuccess(matching) => matching,
+            AppendResponse::Conflict => {
+                let log_id = previous
+                    .ok_or_else(|| self.failed("it reported a conflict before the first entry"))?;
+                if let Some(acknowledged) = known.filter(|known| log_id.index <= *known) {
                     return Err(self.tell_reverted(vote, acknowledged).await);
                 }
-                None
+                return Ok(Err(AppendError::Conflict { log_id, hint: None }));
             }
-            AppendEntriesResponse::HigherVote(_) => None,
+            AppendResponse::HigherVote(higher) => return Ok(Err(AppendError::HigherVote(higher))),
         };
         if let Some(matching) = matching {
             let acknowledged = &self.network.acknowledged;
             acknowledged.note(&self.node, term, matching.index);
         }
-        // The rest is asked for anew from there.
-        match response {
-            AppendEntriesResponse::Success if is_cut => {
-                Ok(AppendEntriesResponse::PartialSuccess(last))
-            }
-            response => Ok(response),
-        }
+        Ok(Ok(matching))
     }
 
     async fn vote(
@@ -271,7 +276,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, Rpc> {
-        self.ask_vote(&Request::Vote(rpc), &option).await
+        self.ask_vote(&Request::Vote(rpc.into()), &option).await
     }
 
     async fn pre_vote(
@@ -279,7 +284,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, Rpc> {
-        self.ask_vote(&Request::PreVote(rpc), &option).await
+        self.ask_vote(&Request::PreVote(rpc.into()), &option).await
     }
 
     async fn full_snapshot(

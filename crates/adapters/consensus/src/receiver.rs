@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesResponse, SnapshotResponse};
+use openraft::raft::{AppendError, SnapshotResponse, VoteRequest};
 use tokio::time::Instant;
 use types::{BlobHash, NodeId};
 
@@ -17,7 +17,7 @@ use crate::machine::{IncomingSnapshot, SnapshotFile, Stores, read_state};
 use crate::raft_types::{Raft, RaftVote, Types};
 use crate::reserve::{DiskRoom, Reserve};
 use crate::transport::Transport;
-use crate::wire::{CHUNK_BYTES, Request, Response};
+use crate::wire::{AppendResponse, CHUNK_BYTES, Candidacy, Request, Response};
 
 /// Time for one piece of an archive.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(30);
@@ -84,16 +84,24 @@ impl Receiver {
         match request {
             Request::Append(rpc) if !speaks_for(from, &rpc.vote) => impostor(from),
             Request::Append(rpc) => {
+                let last = rpc.last_log_id();
                 let answer = self.raft.append_entries(rpc).await;
-                if !matches!(answer, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
+                if !matches!(answer, Err(_) | Ok(Err(AppendError::HigherVote(_)))) {
                     self.last_append.record();
                 }
-                respond(answer, Response::Append)
+                respond(answer, |result| {
+                    Response::Append(AppendResponse::new(result, last))
+                })
             }
             Request::Vote(rpc) if !speaks_for(from, &rpc.vote) => impostor(from),
-            Request::Vote(rpc) => respond(self.raft.vote(rpc).await, Response::Vote),
+            Request::Vote(rpc) => {
+                respond(self.raft.vote(self.vote_request(rpc)).await, Response::Vote)
+            }
             Request::PreVote(rpc) if !speaks_for(from, &rpc.vote) => impostor(from),
-            Request::PreVote(rpc) => respond(self.raft.pre_vote(rpc).await, Response::Vote),
+            Request::PreVote(rpc) => respond(
+                self.raft.pre_vote(self.vote_request(rpc)).await,
+                Response::Vote,
+            ),
             Request::TransferLeader(rpc) if !speaks_for(from, rpc.from_leader()) => impostor(from),
             Request::TransferLeader(rpc) => respond(
                 self.raft.handle_transfer_leader(rpc).await,
@@ -116,6 +124,10 @@ impl Receiver {
             Request::Reverted { vote, acknowledged } => self.reverted(from, &vote, acknowledged),
             Request::Fitness => Response::Failed("fitness belongs to the handle".into()),
         }
+    }
+
+    fn vote_request(&self, candidacy: Candidacy) -> VoteRequest<Types> {
+        candidacy.into_request(&self.raft.metrics().borrow_watched().vote)
     }
 
     /// What would have to be written is refused while it may not or cannot be.

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
 use types::{LogIndex, NodeId, codec};
 
-use crate::raft_types::{RaftVote, Types};
+use crate::raft_types::{RaftLogId, RaftVote, Types};
 
 /// Bytes of a snapshot or archive in one message: two or three frames of patience on a 100 Mbit/s
 /// line, and small beside the node's 40 MiB.
@@ -18,8 +18,8 @@ pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
+    Vote(Candidacy),
+    PreVote(Candidacy),
     TransferLeader(TransferLeaderRequest<Types>),
     ReadIndex,
     /// A snapshot of so many bytes follows in chunks.
@@ -59,7 +59,7 @@ pub(crate) enum Request {
 /// The answer.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Response {
-    Append(AppendEntriesResponse<Types>),
+    Append(AppendResponse),
     Vote(VoteResponse<Types>),
     TransferLeader(TransferLeaderResponse<Types>),
     ReadIndex(LogIndex),
@@ -81,6 +81,64 @@ pub(crate) enum Response {
     StateHash(Option<[u8; 32]>),
     /// The replica has looked at its log and stops.
     Stopping,
+}
+
+/// A vote request as every release sends it. openraft's own [`VoteRequest`] has another layout.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Candidacy {
+    pub(crate) vote: RaftVote,
+    last_log_id: Option<RaftLogId>,
+    /// The leader asked the candidate to take over.
+    is_transfer: bool,
+}
+
+impl From<VoteRequest<Types>> for Candidacy {
+    fn from(request: VoteRequest<Types>) -> Self {
+        Self {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            is_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl Candidacy {
+    /// The request for a voter whose current vote is `own`.
+    ///
+    /// A transfer overrides the lease of the leader that asked for it, and of no other. Its target runs in the term after that
+    /// leader's, and a term has one leader, so the terms identify the leader.
+    pub(crate) fn into_request(self, own: &RaftVote) -> VoteRequest<Types> {
+        let is_next_term = own.leader_id.term.checked_add(1) == Some(self.vote.leader_id.term);
+        let is_authorized = self.is_transfer && own.committed && is_next_term;
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last_log_id,
+            leadership_transfer_from: is_authorized.then(|| own.clone()),
+        }
+    }
+}
+
+/// The response to an append as every release sends it. openraft's own [`AppendResult`] has no stable encoding.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum AppendResponse {
+    Success,
+    /// Stored up to this entry only.
+    PartialSuccess(Option<RaftLogId>),
+    /// The log lacks the entry that precedes the request's.
+    Conflict,
+    HigherVote(RaftVote),
+}
+
+impl AppendResponse {
+    /// The response to a request that ends at `last`.
+    pub(crate) fn new(result: AppendResult<Types>, last: Option<RaftLogId>) -> Self {
+        match result {
+            Ok(matching) if matching == last => Self::Success,
+            Ok(matching) => Self::PartialSuccess(matching),
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
 }
 
 impl Request {
@@ -118,6 +176,30 @@ impl Response {
             Self::Fitness { .. } => "fitness",
             Self::StateHash(_) => "state hash",
             Self::Stopping => "stopping",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft_types::Replica;
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_asked_for_it() {
+        let leader = |term| RaftVote::new_committed(term, Replica::from(1));
+        let received = |from: Option<RaftVote>, own: &RaftVote| {
+            let sent = Candidacy::from(VoteRequest {
+                vote: RaftVote::new(4, Replica::from(2)),
+                last_log_id: None,
+                leadership_transfer_from: from,
+            });
+            sent.into_request(own).leadership_transfer_from
+        };
+        assert_eq!(received(Some(leader(3)), &leader(3)), Some(leader(3)));
+        assert_eq!(received(None, &leader(3)), None);
+        for own in [leader(2), leader(4), RaftVote::new(3, Replica::from(3))] {
+            assert_eq!(received(Some(leader(3)), &own), None);
         }
     }
 }

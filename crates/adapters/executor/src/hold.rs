@@ -97,7 +97,6 @@ enum HoldError {
 /// Entry point of `muster hold-attempt <attempt directory>`, called before any runtime or thread is made: holds
 /// one attempt from its start to its durable end. The program must pass its arguments through unchanged
 /// when started again with the same ones (this is how the job process is launched).
-#[must_use]
 pub fn hold(attempt_directory: &Path) -> ExitCode {
     let directory = AttemptDirectory {
         root: attempt_directory.to_owned(),

@@ -1,5 +1,10 @@
 //! The two swarms: transports, windows, limits and protocols.
 
+#![expect(
+    unreachable_code,
+    reason = "`derive(NetworkBehaviour)` forwards events of the type `!`"
+)]
+
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
@@ -117,7 +122,7 @@ pub(crate) fn build(
         .map_err(|source| failed(source.into()))?
         .with_dns_config(resolver, resolver_options)
         .with_behaviour(|_| behaviour)
-        .map_err(|source| failed(source.into()))?
+        .unwrap_or_else(|never| never)
         .with_swarm_config(|config| {
             config
                 .with_idle_connection_timeout(idle)

@@ -201,7 +201,7 @@ fn moment(row: &Row<'_>, column: usize) -> Result<Option<Timestamp>, TableError>
     }
     let civil = || {
         let time = text.parse::<jiff::civil::DateTime>().ok()?; // Reported below.
-        let zoned = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?; // The same.
+        let zoned = time.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?; // The same.
         u32::try_from(zoned.timestamp().as_second()).ok() // The same.
     };
     let seconds = text.parse::<u32>().ok().or_else(civil); // With SLURM_TIME_FORMAT=%s it is a number.

@@ -105,8 +105,9 @@ fn archive(input: impl Read + Seek) -> io::Result<Integrity> {
         }
     }
 
+    let names = archive.file_names().collect::<Result<Vec<_>, _>>()?;
     let is_metadata = |name: &str| PYTORCH_METADATA.iter().any(|end| name.ends_with(end));
-    if archive.file_names().all(is_metadata) {
+    if names.iter().all(|name| is_metadata(name)) {
         return Ok(Integrity::Broken);
     }
     let root_of = |name: &str| {
@@ -114,7 +115,7 @@ fn archive(input: impl Read + Seek) -> io::Result<Integrity> {
             .filter(|root| !root.contains('/'))
             .map(str::to_owned)
     };
-    let Some(root) = archive.file_names().find_map(root_of) else {
+    let Some(root) = names.iter().find_map(|name| root_of(name)) else {
         return Ok(Integrity::Unknown);
     };
     let storages = pickle::read(&mut BufReader::new(

@@ -261,7 +261,7 @@ impl Making {
         let mut offset = 0;
         loop {
             let (names, total) = self.piece(&BackupSource::BlobNames, offset).await?;
-            for name in names.chunks_exact(NAME_BYTES) {
+            for name in names.as_chunks::<NAME_BYTES>().0 {
                 let (is_tree, hash) = session::parse_name(name);
                 self.named(writer, is_tree, hash, &mut written).await?;
             }

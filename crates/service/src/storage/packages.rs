@@ -375,8 +375,14 @@ async fn sha256_of(path: PathBuf) -> Result<String, ServiceError> {
 
 fn hash_file(path: &Path) -> std::io::Result<String> {
     use sha2::Digest as _;
+    use std::io::BufRead as _;
     let mut hasher = sha2::Sha256::new();
-    std::io::copy(&mut std::fs::File::open(path)?, &mut hasher)?;
+    let mut file = std::io::BufReader::with_capacity(1 << 16, std::fs::File::open(path)?);
+    while let chunk @ [_, ..] = file.fill_buf()? {
+        hasher.update(chunk);
+        let length = chunk.len();
+        file.consume(length);
+    }
     let digest = hasher.finalize();
     Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect())
 }

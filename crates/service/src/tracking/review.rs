@@ -383,7 +383,7 @@ fn keep_record_of_job(
         return refused("the record".to_owned());
     }
     let ended_at = match &job.phase {
-        ExperimentPhase::Ended { at, .. } => Some(*at).filter(|_| !detaches),
+        ExperimentPhase::Ended { at, .. } => (!detaches).then_some(*at),
         ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
     };
     let follows_job = !run.attributes.contains_key(Entity::OWN_STATUS);

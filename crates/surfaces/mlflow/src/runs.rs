@@ -114,7 +114,7 @@ pub(crate) async fn call(
     call: (&str, &str),
     input: Input<'_>,
 ) -> Result<Value, Error> {
-    let only = |name: &str| Some(input).filter(|_| call.1 == name).into_iter();
+    let only = |name: &str| (call.1 == name).then_some(input).into_iter();
     match call {
         ("POST", "create") => return create(tracker, input).await,
         ("GET", "get") => {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use signature::fingerprint;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{self, ServerConfig};
@@ -84,7 +84,7 @@ fn server_config(
     certificates: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<ServerConfig, rustls::Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
@@ -126,7 +126,7 @@ fn make(files: &TlsFiles, names: &[String]) -> Result<(), Error> {
         file.sync_all()
     };
     // The key first: a certificate without its key would be in the way of the next start.
-    let key = made.key_pair.serialize_pem();
+    let key = made.signing_key.serialize_pem();
     write(&files.key, &key, 0o600).map_err(|error| failed(error.to_string()))?;
     write(&files.certificate, &made.cert.pem(), 0o644).map_err(|error| failed(error.to_string()))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use state_machine::{Command, Outcome};
@@ -55,7 +55,7 @@ pub(crate) struct LeaseAnswer {
 
 /// What they answer.
 pub(crate) enum Response {
-    Append(AppendEntriesResponse<Types>),
+    Append(AppendResult<Types>),
     Vote(VoteResponse<Types>),
     Snapshot(SnapshotResponse<Types>),
     Transfer(TransferLeaderResponse<Types>),

@@ -28,7 +28,7 @@ use crate::worker;
 use crate::world::{World, index};
 
 /// Heartbeats and elections as in the profile `lan`.
-const HEARTBEAT_MS: u64 = 100;
+pub(crate) const HEARTBEAT_MS: u64 = 100;
 const ELECTION_MIN_MS: u64 = 300;
 const ELECTION_MAX_MS: u64 = 500;
 /// Longest silence before an election.

@@ -8,13 +8,13 @@ use futures::FutureExt as _;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
 use crate::network::{NoAnswer, Request, Response};
-use crate::node::ELECTION_MAX;
+use crate::node::{ELECTION_MAX, HEARTBEAT_MS};
 use crate::raft_types::{RaftSnapshot, RaftVote, SnapshotBytes, Types};
 use crate::world::World;
 
@@ -34,6 +34,7 @@ pub(crate) struct Network {
 pub(crate) struct Peer {
     network: Network,
     to: u64,
+    append_deadline: Duration,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -43,6 +44,14 @@ impl RaftNetworkFactory<Types> for Network {
         Peer {
             network: self.clone(),
             to: target,
+            append_deadline: ELECTION_MAX,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &EmptyNode) -> Peer {
+        Peer {
+            append_deadline: Duration::from_millis(HEARTBEAT_MS),
+            ..self.new_client(target, node).await
         }
     }
 }
@@ -72,8 +81,11 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, Rpc> {
-        match self.call(Request::Append(rpc), ELECTION_MAX).await? {
+    ) -> Result<AppendResult<Types>, Rpc> {
+        match self
+            .call(Request::Append(rpc), self.append_deadline)
+            .await?
+        {
             Response::Append(response) => Ok(response),
             _ => Err(failed()),
         }

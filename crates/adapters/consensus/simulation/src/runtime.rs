@@ -20,7 +20,7 @@ use crate::watch::OrderedWatch;
 /// Finished tasks are forgotten when a life has listed so many.
 const SWEEP_TASKS: usize = 64;
 
-type Inner = DeterministicRng<openraft::TokioRuntime>;
+type Inner = DeterministicRng<openraft_rt_tokio::TokioRuntime>;
 
 tokio::task_local! {
     static LIFE: Life;

@@ -22,7 +22,7 @@ impl Members {
         match &entry.payload {
             EntryPayload::Membership(membership) => Some(Self {
                 voters: membership.get_joint_config().clone(),
-                learners: membership.learner_ids().collect(),
+                learners: membership.non_write_voter_ids().collect(),
             }),
             EntryPayload::Blank | EntryPayload::Normal(_) => None,
         }

@@ -199,7 +199,7 @@ pub(crate) async fn gossip(node: Arc<Node>) {
         let host = &inner.hosts[index(node.number)];
         (host.start, host.boot)
     });
-    for sequence in 1.. {
+    for sequence in 1..=u64::MAX {
         let report = NodeReport {
             node: name(node.number),
             node_started_at: Timestamp(start),

@@ -61,7 +61,6 @@ pub(crate) async fn watch_leadership(
     let mut unanswered = 0;
     loop {
         let waits_for_apply = watcher.refresh(&raft, &published, &leadership);
-        watcher.timers.update_tick(&raft);
         let now = Instant::now();
         let election = watcher.timers.early_election(&raft, now);
         tokio::select! {

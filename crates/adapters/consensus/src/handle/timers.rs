@@ -1,8 +1,7 @@
 //! Heartbeat and election timers around openraft's own.
 //!
-//! openraft wakes five times per heartbeat to check its timers, which is most of an idle node's work, so that tick runs only while
-//! an election may be due. openraft also adds an election timeout to the leader's lease. That protects a slow leader, and is skipped
-//! for one whose connection has closed.
+//! openraft adds an election timeout to the leader's lease. That protects a slow leader, and is skipped for one whose connection
+//! has closed.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -60,17 +59,6 @@ impl Timers {
         if raft.metrics().borrow_watched().state == ServerState::Leader {
             drop(raft.trigger().heartbeat().now_or_never()); // The watcher reports a stopped Raft.
         }
-    }
-
-    /// Starts or stops openraft's tick. Call it once per heartbeat, and when the role changes.
-    pub(super) fn update_tick(&self, raft: &Raft) {
-        let is_needed = {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let is_replica = metrics.membership_config.voter_ids().next().is_some();
-            is_replica && metrics.state != ServerState::Leader && !self.hears_leader()
-        };
-        raft.runtime_config().tick(is_needed);
     }
 
     fn hears_leader(&self) -> bool {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use consensus::{Config, Handle, open};
 use futures::StreamExt as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use state_machine::{Command, CreateQueue, LogEntry};
 use types::{Author, NodeId, Timestamp};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use consensus::{Handle, failpoint};
 use futures::StreamExt as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use state_machine::{ARCHIVE_ENTRIES, Command, Outcome, StopExperiment, SubmitExperiment};
 use types::{ExperimentId, ExperimentSpec, QueueName};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use consensus::{Config, Error, Handle, open};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::harness::{Cluster, PATIENCE, copy_directory, leads, node, propose, propose_many};
 

@@ -87,8 +87,8 @@ pub(super) async fn build(
     let limit = environments.config.time_limit;
     let work = built(environments, job, journal, cancel, started);
     let progress = async {
-        for number in 1_u32.. {
-            tokio::time::sleep(PROGRESS_INTERVAL * number.min(4)).await;
+        for intervals in (1..4).chain(std::iter::repeat(4)) {
+            tokio::time::sleep(PROGRESS_INTERVAL * intervals).await;
             let place = environments.shelf.place(&job.key);
             let written = tokio::task::spawn_blocking(move || bytes_below(place)).await;
             journal.say(format!(

@@ -104,7 +104,8 @@ pub(crate) fn descendants(root: u32) -> io::Result<Vec<Process>> {
     // Every job start comes here, and reading all of `/proc` would be its largest cost.
     let mut candidates = None;
     if has_no_lower_successor(root) {
-        candidates = Some(all_from(root)?).filter(|_| has_no_lower_successor(root));
+        let listed = all_from(root)?;
+        candidates = has_no_lower_successor(root).then_some(listed);
     }
     for process in candidates.map_or_else(|| all_from(0), Ok)? {
         children.entry(process.parent).or_default().push(process);

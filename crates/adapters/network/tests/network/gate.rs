@@ -14,7 +14,7 @@ use libp2p::identity::Keypair;
 use libp2p::{PeerId, Transport as _, noise, quic, tcp, yamux};
 use network::MAX_JOIN_BYTES;
 use rand::rngs::StdRng;
-use rand::{Rng as _, RngCore as _, SeedableRng as _};
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;

@@ -213,7 +213,7 @@ fn limits_of_a_queue_and_of_each_user_hold_until_something_ends() {
         let running = cluster.run(0);
         let id = cluster.submit(spec("second"));
         let placement = place(id, 1, &[(node(0), resources(1_000))]);
-        cluster.refuse(placement.clone(), RefusalCode::DoesNotFit);
+        cluster.refuse(placement, RefusalCode::DoesNotFit);
         let waiting = cluster.state.experiment(id).unwrap();
         let more = Holding::of(&resources(1_000));
         let over = cluster.state.over_limit(waiting, more);

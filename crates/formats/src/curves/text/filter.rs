@@ -148,9 +148,9 @@ fn without_bar(line: &str) -> Option<&str> {
         .map(|found| found.extract().1)
     {
         Some([gap, message]) if is_unfinished || gap.is_empty() || has_counter(message) => {
-            Some(message).filter(|_| !BAR.is_match(message))
+            (!BAR.is_match(message)).then_some(message)
         }
-        _ => Some(line).filter(|_| !is_unfinished),
+        _ => (!is_unfinished).then_some(line),
     }
 }
 

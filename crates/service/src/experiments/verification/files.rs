@@ -454,7 +454,8 @@ fn without_own_times(directory: &str, job: &Experiment) -> String {
             digits.get(..10).and_then(|seconds| seconds.parse().ok())
         } else {
             let date = digits[..8].parse::<jiff::civil::Date>().ok();
-            let midnight = date.and_then(|date| date.to_zoned(jiff::tz::TimeZone::UTC).ok());
+            let midnight =
+                date.and_then(|date| date.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok());
             midnight.and_then(|time| time.timestamp().as_second().try_into().ok())
         };
         seconds.is_some_and(is_near)

@@ -36,7 +36,7 @@ pub(super) fn parse_time(text: &str) -> Result<Value, Error> {
     let local = |_| {
         Ok::<_, jiff::Error>(
             text.parse::<DateTime>()?
-                .to_zoned(TimeZone::UTC)?
+                .to_zoned_datetime(TimeZone::UTC)?
                 .timestamp(),
         )
     };

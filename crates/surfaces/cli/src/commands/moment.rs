@@ -23,7 +23,7 @@ pub(super) fn parse_in(text: &str, zone: TimeZone) -> Result<u64, String> {
             Some(
                 text.parse::<DateTime>()
                     .ok()?
-                    .to_zoned(zone)
+                    .to_zoned_datetime(zone)
                     .ok()?
                     .timestamp(),
             )

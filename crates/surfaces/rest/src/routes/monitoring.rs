@@ -113,17 +113,6 @@ fn add<T>(registry: &mut Registry, metrics: &[Metric<T>], rows: &[(Labels, &T)])
     }
 }
 
-/// The library writes label values as they are.
-fn label(name: &'static str, value: &str) -> (&'static str, String) {
-    (
-        name,
-        value
-            .replace('\\', r"\\")
-            .replace('"', "\\\"")
-            .replace('\n', r"\n"),
-    )
-}
-
 /// The whole cluster as this node knows it, so that a scrape also works without a quorum.
 pub(super) async fn metrics(
     State(api): State<Arc<Api>>,
@@ -147,16 +136,16 @@ pub(super) async fn metrics(
     let nodes = api.service.nodes(&caller.0, read).await?.body.nodes;
     let rows: Vec<_> = nodes
         .iter()
-        .map(|node| (vec![label("node", &node.name)], node))
+        .map(|node| (vec![("node", node.name.clone())], node))
         .collect();
     add(&mut registry, &NODES, &rows);
     let mut gpus = Vec::new();
     for node in &nodes {
         let labels = |gpu: &GpuView| {
             vec![
-                label("node", &node.name),
+                ("node", node.name.clone()),
                 ("gpu", gpu.index.to_string()),
-                label("model", &gpu.model),
+                ("model", gpu.model.clone()),
             ]
         };
         gpus.extend(node.gpus.iter().map(|gpu| (labels(gpu), gpu)));
@@ -165,7 +154,7 @@ pub(super) async fn metrics(
     let queues = api.service.queues(&caller.0, read).await?.body;
     let rows: Vec<_> = queues
         .iter()
-        .map(|queue| (vec![label("queue", &queue.name)], queue))
+        .map(|queue| (vec![("queue", queue.name.clone())], queue))
         .collect();
     add(&mut registry, &QUEUES, &rows);
     if let ScaleAnswer::Show(scale) = api
@@ -176,10 +165,22 @@ pub(super) async fn metrics(
     {
         add(&mut registry, &CLOUD, &[(Vec::new(), &scale)]);
     }
+    Ok(([(header::CONTENT_TYPE, MEDIA_TYPE)], encode(&registry)).into_response())
+}
+
+/// A sample without labels is written as in the releases, `name{} value`, because scripts match that text.
+fn encode(registry: &Registry) -> String {
     let mut text = String::new();
-    prometheus_client::encoding::text::encode(&mut text, &registry)
+    prometheus_client::encoding::text::encode(&mut text, registry)
         .expect("a string takes any text");
-    Ok(([(header::CONTENT_TYPE, MEDIA_TYPE)], text).into_response())
+    let lines = text.split_inclusive('\n').map(|line| {
+        if line.contains(['#', '{']) {
+            line.to_owned()
+        } else {
+            line.replacen(' ', "{} ", 1)
+        }
+    });
+    lines.collect()
 }
 
 fn problem(api: &Api) -> Option<&'static str> {
@@ -197,5 +198,19 @@ pub(super) async fn ready(State(api): State<Arc<Api>>) -> Response {
             body,
         )
             .into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn label_values_are_escaped_once() {
+        let mut registry = Registry::default();
+        let labels = vec![("model", "a\"b\\c\nd".to_owned())];
+        add(&mut registry, &[("up", "", |()| 1.0)], &[(labels, &())]);
+        let text = encode(&registry);
+        assert!(text.contains(r#"up{model="a\"b\\c\nd"} 1"#), "{text}");
     }
 }

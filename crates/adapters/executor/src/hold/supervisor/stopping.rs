@@ -444,7 +444,7 @@ impl Supervisor {
             names.join(", ")
         );
         say(&mut self.recorder, &line);
-        self.stopping.killed_leftovers = Some(line).filter(|_| !left.is_empty());
+        self.stopping.killed_leftovers = (!left.is_empty()).then_some(line);
         self.begin_kill(now_ms)
     }
 

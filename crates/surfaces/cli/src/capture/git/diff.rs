@@ -156,7 +156,7 @@ impl Diff<'_> {
         let words = "diff-index HEAD --no-renames -z --ignore-submodules --diff-filter=DMT";
         let listing = self.git(words, &[], LISTING_LIMIT_BYTES)?;
         let listing = Vec::from_iter(records(&listing));
-        let entries = listing.chunks_exact(2);
+        let entries = listing.as_chunks::<2>().0.iter();
         let hashes = (entries.clone()).map(|entry| {
             entry[0]
                 .split(|byte| *byte == b' ')

@@ -148,7 +148,7 @@ impl Repository {
                     .then_some(id),
                 None => is_shallow.then_some(line),
             });
-        let shallow: Vec<u8> = cut.flat_map(|id| id.bytes().chain([b'\n'])).collect();
+        let shallow: Vec<u8> = cut.flat_map(|id| id.bytes().chain(*b"\n")).collect();
         files.extend((!shallow.is_empty()).then(|| ("shallow".to_owned(), shallow)));
         let staged = self.staged(head, &is_left_out, &mut objects)?;
         let unchanged = self.trees_and_changes(head, is_left_out, &staged, &mut objects)?;
@@ -325,7 +325,7 @@ impl Repository {
     fn pack(&self, objects: &BTreeSet<String>, scratch: &Path) -> Result<Files, Error> {
         let ids: Vec<u8> = objects
             .iter()
-            .flat_map(|id| id.bytes().chain([b'\n']))
+            .flat_map(|id| id.bytes().chain(*b"\n"))
             .collect();
         let arguments = [
             "pack-objects",

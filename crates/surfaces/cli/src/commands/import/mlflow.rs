@@ -163,8 +163,7 @@ impl Mlflow {
                 _ => {
                     let endpoint = format!("logged-models/{}/artifacts/directories", item.id);
                     let query = Vec::from_iter(
-                        Some(("artifact_directory_path", directory))
-                            .filter(|_| !directory.is_empty()),
+                        (!directory.is_empty()).then_some(("artifact_directory_path", directory)),
                     );
                     self.get(&endpoint, &query, cursor.as_deref()).await?
                 }

@@ -161,9 +161,10 @@ async fn the_code_is_stored_before_the_submission_and_named_in_it() {
         _ => Answer::new(201, REPLY),
     });
     let source = directory.path().to_str().unwrap();
-    run_against(&node, &["--source", source, "--", "python3", "train.py"])
+    let code = run_against(&node, &["--source", source, "--", "python3", "train.py"])
         .await
         .unwrap();
+    assert_eq!(code, ExitCode::SUCCESS);
     let seen = node.seen();
     assert_eq!(seen.last().unwrap().line, "POST /api/v1/experiments");
     let request: SubmitRequest = serde_json::from_slice(&seen.last().unwrap().body).unwrap();

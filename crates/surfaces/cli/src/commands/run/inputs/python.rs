@@ -295,9 +295,9 @@ impl Scan<'_> {
         }
         let root = up.as_ref().map(|up| normalized(&base.join(up)));
         // In `'data/train' + suffix`, only the directory is known.
-        for pair in parts[1..].chunks_exact(2) {
-            if pair[1].trim_start().starts_with('+') && pair[0].contains('/') {
-                self.path(&base, &format!("{}*", pair[0]), line);
+        for [literal, after] in parts[1..].as_chunks().0 {
+            if after.trim_start().starts_with('+') && literal.contains('/') {
+                self.path(&base, &format!("{literal}*"), line);
             }
         }
         for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {

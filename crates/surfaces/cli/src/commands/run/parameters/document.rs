@@ -158,7 +158,7 @@ fn scalar(text: &str, style: ScalarStyle) -> Node {
 }
 
 pub(super) fn from_toml(text: &str) -> Result<Node, String> {
-    let document = toml_edit::ImDocument::parse(text).map_err(|error| error.to_string())?;
+    let document = toml_edit::Document::parse(text).map_err(|error| error.to_string())?;
     let value = document.as_item().clone().into_value();
     Ok(toml_node(&value.map_err(|_empty| "it is empty")?, text))
 }
