@@ -474,7 +474,7 @@ fn no_file_has_a_name_that_says_nothing() {
     for file in files {
         for part in file.strip_prefix(root()).unwrap_or(&file) {
             let part = part.to_string_lossy();
-            let name = part.strip_suffix(".rs").unwrap_or(&part);
+            let name = part.trim_suffix(".rs");
             assert!(
                 name != "mod",
                 "{}: self-named files instead",

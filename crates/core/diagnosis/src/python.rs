@@ -248,7 +248,7 @@ pub(crate) fn without_rank(text: &str) -> &str {
         .or_else(|| rank.strip_prefix("default"));
     match number {
         Some(number) if !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit()) => {
-            rest.strip_prefix(' ').unwrap_or(rest)
+            rest.trim_prefix(' ')
         }
         Some(_) | None => text,
     }

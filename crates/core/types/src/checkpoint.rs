@@ -63,7 +63,7 @@ impl FromStr for CheckpointRequest {
     type Err = ParseCheckpointRequestError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let name = text.strip_prefix("SIG").unwrap_or(text);
+        let name = text.trim_prefix("SIG");
         let found = Self::WORDS.iter().find(|(word, _)| *word == name);
         found
             .map(|(_, way)| *way)

@@ -122,7 +122,7 @@ impl Media {
     /// An artifact or an upload, at `path` among the outputs.
     #[must_use]
     pub fn of_file(path: &str, hash: BlobHash) -> Self {
-        let name = path.strip_prefix("artifacts/").unwrap_or(path);
+        let name = path.trim_prefix("artifacts/");
         // MLflow's `log_image(key=…, step=…)` encodes both in the name. The separator depends on its version.
         let keyed = ['+', '%'].into_iter().find_map(|separator| {
             let (key, rest) = name

@@ -83,7 +83,7 @@ impl Outputs {
         }
         for path in &mut self.paths {
             let inside = path.trim_end_matches('/');
-            let inside = inside.strip_prefix("./").unwrap_or(inside);
+            let inside = inside.trim_prefix("./");
             validate_tree_path(inside).map_err(|source| OutputsError::Path {
                 path: path.clone(),
                 source,

@@ -38,7 +38,7 @@ pub fn parse_dollars(text: &str) -> Result<u64, ParsePriceError> {
     let error = || ParsePriceError {
         text: text.to_owned(),
     };
-    let number = text.strip_prefix('$').unwrap_or(text);
+    let number = text.trim_prefix('$');
     let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
     let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
     if !is_number(whole) || !is_number(part) || part.len() > 6 {

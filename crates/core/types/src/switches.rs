@@ -6,7 +6,7 @@ use crate::parameters::is_name;
 
 /// The option in such a word.
 pub(crate) fn switch_in(word: &str) -> Option<&str> {
-    let option = word.strip_prefix('{')?.strip_suffix('}')?;
+    let option = word.strip_circumfix('{', '}')?;
     (option.starts_with('-') && is_name(option.trim_start_matches('-'))).then_some(option)
 }
 

@@ -465,7 +465,7 @@ fn after_token(
 }
 
 fn has_unit(after: &str) -> bool {
-    let after = after.strip_prefix(' ').unwrap_or(after);
+    let after = after.trim_prefix(' ');
     let mut words = after.split(|letter: char| !letter.is_ascii_alphabetic());
     let unit = words.next().unwrap_or_default();
     // In `0.5 step 3`, the word starts another field.

@@ -102,9 +102,7 @@ fn stored_output(path: String, start: &str) -> String {
 
 fn omitted_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, ServiceError> {
     for path in &paths {
-        let beside = path
-            .strip_prefix("../")
-            .map(|rest| rest.strip_suffix('/').unwrap_or(rest));
+        let beside = path.strip_prefix("../").map(|rest| rest.trim_suffix('/'));
         validate_tree_path(beside.unwrap_or(path)).map_err(|error| invalid(&error.to_string()))?;
     }
     Ok(Since(paths))
@@ -202,7 +200,7 @@ fn checkpoint_directory_of(named: &str) -> Result<String, ServiceError> {
         return Ok(named.to_owned());
     }
     let inside = named.trim_end_matches('/');
-    let inside = inside.strip_prefix("./").unwrap_or(inside);
+    let inside = inside.trim_prefix("./");
     validate_tree_path(inside).map_err(|error| {
         invalid(&format!(
             "{named:?} cannot be a directory of checkpoints: {error}; name one below the directory in which the command starts, or an absolute one on storage that all machines share"

@@ -133,7 +133,7 @@ impl Listing<'_> {
     /// Adds the artifacts and uploads that have no record: those from before data level 9, and uploads from outside a job.
     fn add_unrecorded(&mut self, uploads: &BTreeSet<&str>) {
         for file in self.files.values().cloned().collect::<Vec<_>>() {
-            let path = file.path.strip_prefix("uploaded/").unwrap_or(&file.path);
+            let path = file.path.trim_prefix("uploaded/");
             let is_upload = uploads.contains(path);
             let is_listed =
                 (is_upload || path.starts_with("artifacts/")) && !self.recorded.contains(path);

@@ -165,7 +165,7 @@ impl Handle {
             let creator = attempts.rfind(|attempt| attempt.placed_at <= model.created);
             let earlier_attempt = creator.map(|attempt| attempt.token.attempt);
             model.files.into_iter().map(move |(path, file)| {
-                let path = path.strip_prefix("artifacts/").unwrap_or(&path);
+                let path = path.trim_prefix("artifacts/");
                 OutputView {
                     earlier_attempt,
                     ..file_view((format!("models/{}/{path}", model.id), file))

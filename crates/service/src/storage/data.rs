@@ -219,7 +219,7 @@ impl Handle {
             let found = set.and_then(|set: &DataSet| set.version(one.version));
             let version = found.ok_or_else(|| unknown(&one.name, one.version))?;
             let path = one.path.trim_end_matches('/');
-            let path = path.strip_prefix("./").unwrap_or(path);
+            let path = path.trim_prefix("./");
             let inside = if state.data_level() >= 9 {
                 path.trim_start_matches("../")
             } else {

@@ -349,7 +349,7 @@ fn unquoted(text: &str) -> String {
 /// What the program gets for the value of an override, which Hydra quotes if it has a space or a comma.
 fn value_of(text: &str) -> String {
     let inner = ['\'', '"'].into_iter().find_map(|quote| {
-        let inner = text.strip_prefix(quote)?.strip_suffix(quote)?;
+        let inner = text.strip_circumfix(quote, quote)?;
         Some(inner.replace(&format!("\\{quote}"), &quote.to_string()))
     });
     inner.unwrap_or_else(|| text.to_owned())

@@ -62,7 +62,7 @@ pub(crate) const KINDS: [&str; 5] = ["image", "table", "text", "model", "file"];
 /// What a file is, by its name.
 pub(crate) fn holds(path: &str) -> &'static str {
     // PyTorch's examples name their checkpoints `.pth.tar`.
-    let name = path.strip_suffix(".tar").unwrap_or(path);
+    let name = path.trim_suffix(".tar");
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
     let extension = extension.to_ascii_lowercase();
     let mut models = "pt pth ckpt safetensors onnx h5 gguf keras joblib".split(' ');

@@ -58,7 +58,7 @@ pub(crate) fn uses(input: &Value, fields: &[&str]) -> bool {
 
 /// The text that a pattern such as `^a\-b$` matches, if there is only one.
 fn literal(pattern: &str) -> Option<String> {
-    let mut characters = pattern.strip_prefix('^')?.strip_suffix('$')?.chars();
+    let mut characters = pattern.strip_circumfix('^', '$')?.chars();
     let mut text = String::new();
     while let Some(character) = characters.next() {
         text.push(match character {

@@ -73,7 +73,7 @@ impl BackupFile {
         self.file.sync_all().map_err(failed("sync", &self.draft))?;
         fs::rename(&self.draft, &self.path).map_err(failed("rename", &self.draft))?;
         let parent = match self.path.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => parent,
+            Some(parent) if !parent.is_empty() => parent,
             _ => Path::new("."),
         };
         let directory = File::open(parent).and_then(|directory| directory.sync_all());

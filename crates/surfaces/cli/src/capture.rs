@@ -195,7 +195,7 @@ fn list(
         .iter()
         .filter(|path| path.is_symlink() && path.is_dir())
     {
-        let inside = link.strip_prefix(root).unwrap_or(link).as_os_str();
+        let inside = link.trim_prefix(root).as_os_str();
         listing
             .paths
             .retain(|path| path.bytes != inside.as_encoded_bytes());

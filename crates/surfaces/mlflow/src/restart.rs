@@ -17,8 +17,8 @@ pub(crate) async fn start_over(tracker: &Tracker, id: Id) -> Result<(), Error> {
         .await?;
 
     // `log_table` appends to the table that it finds, which would hold the rows of a failed attempt.
-    let lists = (run.tags.iter())
-        .filter(|(name, _)| name.strip_prefix(Entity::EARLIER).unwrap_or(name) == TABLES_TAG);
+    let lists =
+        (run.tags.iter()).filter(|(name, _)| name.trim_prefix(Entity::EARLIER) == TABLES_TAG);
     let tables =
         lists.flat_map(|(_, list)| serde_json::from_str::<Vec<Value>>(list).unwrap_or_default());
     let paths = tables.filter_map(|table| Some(format!("artifacts/{}", table["path"].as_str()?)));

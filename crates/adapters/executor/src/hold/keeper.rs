@@ -140,8 +140,8 @@ fn keep(directory: &AttemptDirectory, below: &str, printed: &Printed) -> Result<
     let start = directory.work().join(below);
     // Programs like to print whole paths.
     let name = Path::new(&printed.name);
-    let name = name.strip_prefix(&start).unwrap_or(name);
-    let name = name.strip_prefix("./").unwrap_or(name);
+    let name = name.trim_prefix(&start);
+    let name = name.trim_prefix("./");
     let name = name.to_str().unwrap_or(&printed.name);
     if name.starts_with('/') {
         return Err(format!("only files below {} can be", start.display()));

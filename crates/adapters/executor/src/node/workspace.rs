@@ -127,7 +127,7 @@ fn can_overlay(shared: &Shared, directory: &AttemptDirectory) -> bool {
 fn create_siblings(omitted: &[String], temporary: &Path) -> io::Result<()> {
     let paths = omitted
         .iter()
-        .filter_map(|path| path.strip_prefix("../")?.strip_suffix('/'));
+        .filter_map(|path| path.strip_circumfix("../", '/'));
     // Hidden names there are muster's own.
     for path in
         paths.filter(|path| !path.starts_with('.') && types::validate_tree_path(path).is_ok())

@@ -37,7 +37,7 @@ impl Account {
 
 /// The account of a person on this machine; none if there is none, or it is a daemon's.
 pub(crate) fn person(name: &str) -> Option<Account> {
-    let number = name.strip_prefix(BY_NUMBER).unwrap_or(name);
+    let number = name.trim_prefix(BY_NUMBER);
     let account = passwd_entry(number).ok()?; // No account: the one for everybody is taken.
     let is_person = account.uid >= FIRST_PERSON && account.name != NOBODY;
     is_person.then(|| with_groups(account).ok()).flatten()

@@ -111,7 +111,7 @@ pub(super) fn wrapped_number(text: &str) -> Option<f64> {
             let has_one = arguments.all(|keyword| keyword.contains('='));
             (has_one && (is_known || function.starts_with("np."))).then_some(first)?
         }
-        None => text.strip_suffix('%').unwrap_or(text),
+        None => text.trim_suffix('%'),
     };
     inner.trim_matches(['[', ']', ' ']).parse().ok()
 }

@@ -302,7 +302,7 @@ fn trailing_split(rest: &str) -> Option<String> {
 
 /// Whether a number is complete, and neither has a unit nor is part of a fraction, a list or a change.
 fn stands_alone(after: &str) -> bool {
-    let mut letters = after.strip_prefix("db").unwrap_or(after).chars();
+    let mut letters = after.trim_prefix("db").chars();
     let goes_on = match (letters.next(), letters.next()) {
         (Some(',' | '.' | '-' | ':'), Some(next)) => next.is_ascii_digit(),
         // `***` stands for a masked secret.

@@ -25,7 +25,7 @@ const MAX_TABLE_BYTES: u64 = 4 << 20;
 
 /// A compressed file is judged as its content would be.
 fn content_path(path: &str) -> &str {
-    path.strip_suffix(".gz").unwrap_or(path)
+    path.trim_suffix(".gz")
 }
 
 pub(super) fn is_checkpoint(spec: &ExperimentSpec, path: &str) -> bool {
@@ -187,7 +187,7 @@ fn contents(mut file: std::fs::File) -> std::io::Result<(Vec<Scalar>, BTreeSet<S
         }
         others.extend(batch.items.iter().map(|item| {
             let kind = format!("{:?}", item.kind).to_lowercase();
-            let tag = item.tag.strip_suffix("/text_summary").unwrap_or(&item.tag);
+            let tag = item.tag.trim_suffix("/text_summary");
             format!("{kind} {tag}")
         }));
         if scalars.len() < super::MAX_POINTS {

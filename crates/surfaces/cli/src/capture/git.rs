@@ -353,7 +353,7 @@ impl Checkout {
 pub(super) fn common_directory(directory: &Path) -> Result<PathBuf, Error> {
     let asked = ["rev-parse", "--git-common-dir"];
     let answer = git(directory, &asked, ANSWER_LIMIT_BYTES)?;
-    let path = answer.strip_suffix(b"\n").unwrap_or(&answer);
+    let path = answer.trim_suffix(b"\n");
     Ok(directory.join(OsStr::from_bytes(path)))
 }
 

@@ -134,7 +134,7 @@ impl Rule {
     fn parse(line: &str) -> Result<Self, &'static str> {
         let (keep, line) = match line.strip_prefix('!') {
             Some(rest) => (true, rest),
-            None => (false, line.strip_prefix('\\').unwrap_or(line)),
+            None => (false, line.trim_prefix('\\')),
         };
         if line.contains('[') {
             return Err("character classes such as [a-z] are not supported");
@@ -148,7 +148,7 @@ impl Rule {
         };
         // A slash at the front or inside ties the pattern to the root.
         let anchored = line.contains('/');
-        let line = line.strip_prefix('/').unwrap_or(line);
+        let line = line.trim_prefix('/');
         if line.is_empty() || line.split('/').any(|part| matches!(part, "" | "." | "..")) {
             return Err("the pattern is empty or has an empty, `.` or `..` part");
         }

@@ -79,7 +79,7 @@ impl Listing {
             .paths
             .iter()
             .flat_map(|path| path.as_path().ancestors().skip(1));
-        let directories: HashSet<_> = above.filter(|path| !path.as_os_str().is_empty()).collect();
+        let directories: HashSet<_> = above.filter(|path| !path.is_empty()).collect();
         let links = directories
             .into_iter()
             .filter(|path| root.join(path).is_symlink());

@@ -155,7 +155,7 @@ fn tcp_address(url: &str, surroundings: &Surroundings) -> Result<Address, Error>
         (None, Some(rest)) => (rest, true),
         (None, None) => return Err(wrong("only http:// and https:// are supported")),
     };
-    let authority = rest.strip_suffix('/').unwrap_or(rest);
+    let authority = rest.trim_suffix('/');
     if authority.contains(['/', '?', '#', '@']) {
         return Err(wrong(
             "it must be http://host:port or https://host:port and no more",

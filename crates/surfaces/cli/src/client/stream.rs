@@ -95,7 +95,7 @@ fn take_line(event: &mut Event, line: &str) -> Option<Event> {
         return (!event.data.is_empty()).then(|| std::mem::take(event));
     }
     let (field, value) = line.split_once(':').unwrap_or((line, ""));
-    let value = value.strip_prefix(' ').unwrap_or(value);
+    let value = value.trim_prefix(' ');
     match field {
         "" => return Some(Event::default()),
         "id" => event.id = Some(value.to_owned()),

@@ -35,7 +35,7 @@ impl Trust {
         let Some(pin) = pin else {
             return Ok(ca.map(|path| Self::Authority(path.to_owned())));
         };
-        let digits = pin.strip_prefix("sha256:").unwrap_or(pin);
+        let digits = pin.trim_prefix("sha256:");
         let digits = digits.replace(':', "").to_ascii_lowercase();
         if digits.len() != 64 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(Error::Pin {

@@ -43,7 +43,7 @@ impl Extras {
         let mut found = Self::default();
         for name in names {
             let extra = normalized(name);
-            let group = extra.strip_prefix(GROUP_PREFIX).unwrap_or(&extra);
+            let group = extra.trim_prefix(GROUP_PREFIX);
             let excluded = extra
                 .strip_prefix(NO_GROUP_PREFIX)
                 .filter(|name| tables.groups.contains_key(*name));

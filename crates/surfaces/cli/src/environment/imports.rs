@@ -159,7 +159,7 @@ impl Code {
             let text = text_of(script);
             runs_notebooks |= text.contains("ipynb");
             needs.take(&text, named.contains(script));
-            let own = script.strip_prefix(root).unwrap_or(script);
+            let own = script.trim_prefix(root);
             if named.contains(script) || own.iter().all(|part| part != "tests") {
                 let modules = imported(&text).into_iter().map(|(module, _)| module);
                 needs.outside_tests.extend(modules);

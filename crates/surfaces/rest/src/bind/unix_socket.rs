@@ -72,10 +72,7 @@ fn failed(step: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
 
 /// Makes the directory of `path` with `mode`; one that exists keeps its own.
 async fn create_directory(path: &Path, mode: u32) -> Result<(), Error> {
-    let Some(directory) = path
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty())
-    else {
+    let Some(directory) = path.parent().filter(|parent| !parent.is_empty()) else {
         return Ok(());
     };
     if directory.is_dir() {

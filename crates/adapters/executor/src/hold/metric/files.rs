@@ -436,7 +436,7 @@ impl Follower {
                 ItemKind::Text => MediaKind::Text,
             },
             // `add_text` appends this to the tag.
-            title: tag.strip_suffix("/text_summary").unwrap_or(tag).to_owned(),
+            title: tag.trim_suffix("/text_summary").to_owned(),
             series: directory.to_owned(),
             step: Some(item.step),
             caption: String::new(),

@@ -133,9 +133,9 @@ impl Diff<'_> {
             };
             let path = path.trim_ascii_end();
             let inside = path.get(self.prefix.len()..).unwrap_or_default();
-            let file = self.directory.join(OsStr::from_bytes(
-                inside.strip_prefix(b"/").unwrap_or(inside),
-            ));
+            let file = self
+                .directory
+                .join(OsStr::from_bytes(inside.trim_prefix(b"/")));
             // A file that has gone since then needs no note.
             let has_crlf = || {
                 std::fs::read(file).is_ok_and(|bytes| bytes.windows(2).any(|pair| pair == b"\r\n"))

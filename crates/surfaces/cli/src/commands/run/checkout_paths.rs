@@ -183,8 +183,7 @@ pub(super) fn redirect(
 fn output_directories<'a>(absent: impl Iterator<Item = &'a PathBuf>, root: &Path) -> Vec<String> {
     let is_real = |path: &&PathBuf| path.canonicalize().is_ok_and(|real| real == **path);
     let is_valid = |path: &String| {
-        types::validate_tree_path(path.strip_prefix("../").unwrap_or(path)).is_ok()
-            && !path.starts_with(".git/")
+        types::validate_tree_path(path.trim_prefix("../")).is_ok() && !path.starts_with(".git/")
     };
     Vec::from_iter(
         absent

@@ -188,9 +188,8 @@ pub(super) fn named_by(
             .chain(request.secrets.iter().map(|secret| secret.name.clone())),
     );
     scan.add_python_variables(&request.command);
-    let leads_to_code = |path: PathBuf| {
-        !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
-    };
+    let leads_to_code =
+        |path: PathBuf| !path.is_empty() && normalized(&start.join(path)).starts_with(&code.root);
     scan.variables.remove("PYTHONPATH");
     scan.variables.extend(
         std::env::split_paths(&search_path)

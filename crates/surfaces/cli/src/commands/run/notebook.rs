@@ -60,7 +60,7 @@ struct Code {
 
 impl Code {
     fn of(notebook: &[u8]) -> Self {
-        let notebook = notebook.strip_prefix(b"\xef\xbb\xbf").unwrap_or(notebook);
+        let notebook = notebook.trim_prefix(b"\xef\xbb\xbf");
         let notebook: Value = serde_json::from_slice(notebook).unwrap_or_default(); // The job reports the error.
         let cells = notebook["cells"].as_array().into_iter().flatten();
         let mut code = Self::default();

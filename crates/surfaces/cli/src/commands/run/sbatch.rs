@@ -400,7 +400,7 @@ fn gpu_model(name: &str) -> String {
         .unwrap_or(name)
         .to_ascii_lowercase();
     let word = word.trim_start_matches("rtx").trim_start_matches("gtx");
-    word.strip_suffix("ti").unwrap_or(word).to_owned()
+    word.trim_suffix("ti").to_owned()
 }
 
 /// Nine tenths of the size in a name such as `a100_80gb` or `v100-32`, because the driver reserves some of it.

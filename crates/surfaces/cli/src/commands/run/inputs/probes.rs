@@ -105,7 +105,7 @@ fn probe_of(call: &Call<'_>, blocks: &[&Statement], names: &Names) -> Option<(Pr
         )),
         "listdir" | "scandir" | "iterdir" | "walk" => Some((Probe::Listing, below(path(), "*"))),
         "iter_modules" | "walk_packages" => {
-            let directory = first?.strip_prefix('[')?.strip_suffix(']')?;
+            let directory = first?.strip_circumfix('[', ']')?;
             Some((Probe::Discovery, below(names.values(directory), "*.py")))
         }
         // These add extensions to the name of their store.

@@ -205,10 +205,7 @@ impl Scan<'_> {
             ["from", package, "import", ref names @ ..] => {
                 self.follow_module(directory, package);
                 names.iter().for_each(|name| {
-                    self.follow_module(
-                        directory,
-                        &format!("{}.{name}", package.strip_suffix('.').unwrap_or(package)),
-                    )
+                    self.follow_module(directory, &format!("{}.{name}", package.trim_suffix('.')))
                 });
             }
             _ => {}

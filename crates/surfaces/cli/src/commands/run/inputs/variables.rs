@@ -362,7 +362,7 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     // The option may be an argument, a key, or an annotated attribute.
     let options = options.filter_map(|rest| {
         let rest = rest.trim_start_matches(['"', '\'', ']']).trim_start();
-        let rest = rest.strip_prefix(": str").unwrap_or(rest);
+        let rest = rest.trim_prefix(": str");
         rest.trim_start_matches([' ', '\n', '=', ':'])
             .strip_prefix(['"', '\''])
     });
