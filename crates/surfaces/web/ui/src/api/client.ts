@@ -44,7 +44,10 @@ export async function authorizedFetch(request: Request): Promise<Response> {
 
 export const api = createClient<paths>({ fetch: authorizedFetch });
 
-/** The body of a response. Errors are thrown before it arrives here. */
+/**
+ * The body of a response. Errors are thrown before it arrives here.
+ * openapi-fetch types tuples as arrays, so callers cast a body with tuples back to its schema.
+ */
 export async function body<T>(response: Promise<{ data?: T }>): Promise<T> {
   return (await response).data as T;
 }

@@ -27,7 +27,11 @@ export function CloudPage(): ReactNode {
     placeholderData: keepPreviousData,
     refetchInterval: SLOW,
   });
-  const scale = useQuery({ queryKey: ["scale"], queryFn: () => body(api.GET("/api/v1/scale")), refetchInterval: LIVE });
+  const scale = useQuery({
+    queryKey: ["scale"],
+    queryFn: () => body(api.GET("/api/v1/scale")) as Promise<Schemas["ScaleView"]>,
+    refetchInterval: LIVE,
+  });
   return (
     <>
       <PageHeader title="Cloud and cost">

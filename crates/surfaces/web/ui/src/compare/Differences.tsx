@@ -36,7 +36,7 @@ export function Differences({ runs }: Compared): ReactNode {
   const ids = runs.map((run) => run.id).join(",");
   const detailed = useQuery({
     queryKey: ["compare", ids],
-    queryFn: () => body(api.GET("/api/v1/compare", { params: { query: { ids } } })),
+    queryFn: () => body(api.GET("/api/v1/compare", { params: { query: { ids } } })) as Promise<Schemas["CompareView"]>,
     enabled: runs.length > 1 && runs.length <= MAX_DETAILED,
   });
   const records = runs.map((run, index): Record<string, unknown> => {

@@ -41,7 +41,7 @@ export function Code({ detail }: { detail: Detail }): ReactNode {
   });
   const packages = useQuery({
     queryKey: ["packages", id, detail.summary.state],
-    queryFn: () => body(api.GET("/api/v1/experiments/{id}/packages", byId(id))),
+    queryFn: () => body(api.GET("/api/v1/experiments/{id}/packages", byId(id))) as Promise<Schemas["InstalledView"]>,
   });
   return (
     <div className="columns two-to-one">

@@ -32,7 +32,7 @@ const TABS: [string, string, (props: { detail: Detail }) => ReactNode][] = [
 export function ExperimentPage({ id, tab = "" }: { id: string; tab?: string }): ReactNode {
   const query = useQuery({
     queryKey: ["experiment", id],
-    queryFn: () => body(api.GET("/api/v1/experiments/{id}", byId(id))),
+    queryFn: () => body(api.GET("/api/v1/experiments/{id}", byId(id))) as Promise<Detail>,
     refetchInterval: ({ state }) => (state.data && isLive(state.data.summary.state) ? LIVE : SLOW),
   });
   const warnings = useSubmissionWarnings();

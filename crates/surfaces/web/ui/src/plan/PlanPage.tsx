@@ -36,7 +36,8 @@ export function PlanPage(): ReactNode {
   const request = requestOf(params);
   const plan = useQuery({
     queryKey: ["plan", request],
-    queryFn: ({ signal }) => body(api.POST("/api/v1/what-if", { body: request, signal })),
+    queryFn: ({ signal }) =>
+      body(api.POST("/api/v1/what-if", { body: request, signal })) as Promise<Schemas["PlanView"]>,
     enabled: params.has("run"),
     // A simulation is expensive, so it runs only when asked for.
     staleTime: Infinity,
