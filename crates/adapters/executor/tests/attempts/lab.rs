@@ -59,12 +59,10 @@ impl Lab {
     pub(crate) fn config(&self) -> Config {
         let attempts = self.private().join("attempts");
         let test = std::env::current_exe().unwrap();
-        let target = test.parent().and_then(Path::parent).unwrap();
-        let holder = target.join("examples/hold");
-        assert!(
-            holder.exists(),
-            "build it with `cargo build --examples -p executor`"
-        );
+        let holder = (test.ancestors())
+            .map(|directory| directory.join("examples/hold"))
+            .find(|holder| holder.exists())
+            .expect("build it with `cargo build --examples -p executor`");
         let mut config = Config::new(attempts, holder);
         config.holder_arguments.clear();
         config

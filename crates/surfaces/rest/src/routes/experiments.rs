@@ -234,7 +234,7 @@ mod tests {
     fn an_idempotency_key_is_visible_and_bounded() {
         let check = |value: &str| {
             let mut headers = HeaderMap::new();
-            headers.insert("idempotency-key", value.parse().unwrap());
+            headers.insert("idempotency-key", value.as_bytes().try_into().unwrap());
             idempotency_key(&headers).map(|key| key.map(str::to_owned))
         };
         assert_eq!(check("a-1").unwrap().as_deref(), Some("a-1"));
