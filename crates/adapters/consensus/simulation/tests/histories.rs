@@ -96,7 +96,8 @@ fn a_disk_that_lies_about_its_syncs_is_caught() {
 fn a_voter_that_forgets_its_vote_is_caught() {
     caught(
         Plant::ForgottenVote,
-        &["election safety", "goes back to term"],
+        // A leader that forgets its vote can win the same term again, and then writes other entries at the same positions.
+        &["election safety", "goes back to term", "log matching"],
     );
 }
 
