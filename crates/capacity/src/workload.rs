@@ -222,7 +222,10 @@ fn start_at_bulk(jobs: &mut Vec<Job>) -> Option<String> {
                 .max()
                 .unwrap_or(0)
         };
-        span >= DAY_MS
+        // The last hours of a sparse trace may be one sweep, so they replace only a few jobs of a much earlier time.
+        let is_stray =
+            *at <= (jobs.len() / 100).max(1) && gap >= 7 * DAY_MS && gap > start.since(first).0 / 2;
+        (span >= DAY_MS || is_stray)
             && gap >= DAY_MS
             && start.since(first).0 > span / 4
             && gap > 2 * longest_later_gap()
@@ -279,6 +282,21 @@ mod tests {
             assert_eq!(
                 gap_warning(&read_trace(&trace).unwrap()).is_some(),
                 is_named
+            );
+        }
+    }
+
+    #[test]
+    fn a_trace_of_a_few_hours_drops_a_stray_job_but_not_the_weeks_before_a_sweep() {
+        for (earlier_days, is_cut) in [(&[0][..], true), (&[319, 326, 333, 340], false)] {
+            let sweep = (0..1_000).map(|minute| 347 * 86_400 + minute * 60);
+            let arrivals = earlier_days.iter().map(|day| day * 86_400).chain(sweep);
+            let rows = String::from_iter(arrivals.map(|at| format!("{at},3600,1\n")));
+            let mut jobs = read_trace(&format!("arrival_s,duration_s,num_gpu\n{rows}")).unwrap();
+            assert_eq!(
+                start_at_bulk(&mut jobs).is_some(),
+                is_cut,
+                "{earlier_days:?}"
             );
         }
     }
