@@ -200,4 +200,22 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn the_epoch_of_a_loaded_model_gets_a_warning_if_it_may_count_from_another_start() {
+        for (first, is_doubtful) in [(1, true), (0, false)] {
+            let mut metrics = LineMetrics::default();
+            for epoch in first..5 {
+                metrics.read_text(&format!("Epoch: {epoch:04} loss_val: 1.{epoch}"));
+            }
+            metrics.read_text("Loading 3th epoch\nTest set results: loss= 1.9411");
+            metrics.take(u64::MAX);
+            let warnings = metrics.disorder().concat();
+            assert_eq!(
+                warnings.contains("got epoch 3 from a line about a loaded model"),
+                is_doubtful,
+                "{warnings}"
+            );
+        }
+    }
 }

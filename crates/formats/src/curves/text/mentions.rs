@@ -25,6 +25,8 @@ struct Guess {
     named: i64,
     is_followed: bool,
     is_heading: bool,
+    /// It goes back to a saved model, whose number may count from 0 although the printed epochs count from 1.
+    may_be_file_number: bool,
     /// The first curve whose step depended on it.
     curve: Option<String>,
 }
@@ -56,6 +58,7 @@ impl Guess {
 pub(super) struct Mentions {
     /// Whether each kind of line is known to name the current epoch.
     kinds: BTreeMap<String, bool>,
+    first: Option<i64>,
     certain: Option<i64>,
     /// The certain epochs leave gaps, which other lines may fill.
     has_gaps: bool,
@@ -72,6 +75,7 @@ impl Mentions {
         if self.certain != Some(epoch) {
             self.has_gaps = epoch.saturating_sub(self.certain.unwrap_or(0)) > 1;
         }
+        self.first.get_or_insert(epoch);
         self.certain = Some(epoch);
     }
 
@@ -79,6 +83,12 @@ impl Mentions {
     pub(super) fn see_point(&mut self, curve: &str) {
         if let Some(guess) = &mut self.guess {
             guess.curve.get_or_insert_with(|| curve.to_owned());
+            if guess.may_be_file_number {
+                let epoch = guess.named;
+                self.warning.get_or_insert_with(|| format!(
+                    "{curve} got epoch {epoch} from a line about a loaded model; if the program numbers its files from 0, it belongs to the next printed epoch"
+                ));
+            }
         }
     }
 
@@ -131,6 +141,10 @@ impl Mentions {
             named,
             is_followed,
             is_heading: is_phase && line.words.len() <= 2,
+            may_be_file_number: is_followed
+                && named < previous
+                && self.first == Some(1)
+                && has_any("load loading loaded restore restoring restored"),
             curve: None,
         });
         is_followed
