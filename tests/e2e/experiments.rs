@@ -193,6 +193,23 @@ fn the_same_key_submits_once_whoever_is_asked() {
     assert_eq!(ids.len(), 1, "{ids:?}");
     assert_eq!(b.wait_end(id).attempts.len(), 1);
     assert_eq!(&c.ask::<SubmitReply>(&submit).id, id, "also after its end");
+    let changed: SubmitReply = b.ask(&[
+        "run",
+        "--no-source",
+        "--key",
+        "only-once",
+        "--name",
+        "changed",
+        "--",
+        "false",
+    ]);
+    assert_eq!((&changed.id, &changed.name), (id, &a.list()[0].name));
+    assert!(
+        changed
+            .warnings
+            .concat()
+            .contains("nothing new was submitted")
+    );
     assert_eq!(a.list().len(), 1);
     let other = a.submit(&["--key", "another", "--", "true"]);
     assert_ne!(&other, id);

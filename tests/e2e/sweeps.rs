@@ -172,6 +172,8 @@ fn a_sweep_is_one_group_that_every_node_shows_with_its_last_metrics() {
     let reply = sweep(&a, &arguments);
     assert_eq!(reply.experiments.len(), 6);
     let again = sweep(&b, &arguments);
+    let says_repeat = |warnings: &[String]| warnings.concat().contains("nothing new was submitted");
+    assert!(says_repeat(&again.warnings) && !says_repeat(&reply.warnings));
     assert_eq!(
         (again.id.as_str(), &again.experiments),
         (reply.id.as_str(), &reply.experiments)

@@ -3,7 +3,7 @@
 use ::tracking::{Entity, Part};
 use api::{CloneRequest, DataRequest, RerunRequest, SubmitReply};
 use scheduler::{NODE_LABEL, wants_gpus};
-use state_machine::{Command, Experiment, Outcome, SubmitExperiment};
+use state_machine::Experiment;
 use types::{
     Author, Checkpoint, DataUse, Environment, ExperimentId, ExperimentSpec, Origin, RequestId,
     conda_label,
@@ -12,7 +12,6 @@ use types::{
 use crate::error::{ErrorKind, ServiceError};
 use crate::experiments::spec_request::{check_filled_paths, spec_of};
 use crate::experiments::spec_views::request_of;
-use crate::experiments::submit::key_reused;
 use crate::handle::Handle;
 use crate::rpc::arguments::Again;
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
@@ -196,21 +195,9 @@ impl Handle {
         };
         warnings.extend(self.without_lost_pins(&mut spec).await);
         self.check_secrets(author, request_id, &spec).await?;
-        let name = spec.name.clone();
         let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);
         warnings.extend(prospects.await?);
-        let command = Command::SubmitExperiment(Box::new(SubmitExperiment { spec }));
-        let (index, outcome) = self.propose(author, Some(request_id), command).await?;
-        let Outcome::Submitted(id) = outcome else {
-            return Err(key_reused());
-        };
-        Ok(SubmitReply {
-            id: id.to_string(),
-            name,
-            index: index.0,
-            learned: Vec::new(),
-            warnings,
-        })
+        self.propose_spec(author, request_id, spec, warnings).await
     }
 
     pub(super) async fn clone_spec(

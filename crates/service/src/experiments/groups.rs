@@ -215,6 +215,7 @@ impl Handle {
             let original = self.find(id).await?;
             warnings.extend(self.meaning_warning(id, &original.spec, &spec).await?);
         }
+        warnings.extend(self.repeat_warning(request_id));
         warnings.extend(range_as_text(&chosen.names, &chosen.rows));
         warnings.extend(unsplit_list(&spec, &chosen.names, &chosen.rows));
         spec.parameters.truncate(common);

@@ -6,7 +6,7 @@ use state_machine::{
     Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment, Target, Track,
 };
 use types::codec::Requires;
-use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId, Role};
+use types::{Author, ExperimentId, ExperimentSpec, LogIndex, NodeId, QueueName, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::places::surprises;
@@ -108,23 +108,48 @@ impl Handle {
         let fail_if_impossible = request.fail_if_impossible;
         let (spec, learned) = self.spec_for(request).await?;
         self.check_secrets(author, request_id, &spec).await?;
-        let name = spec.name.clone();
         let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);
         let mut warnings = prospects.await?;
         warnings.extend(surprises(&spec));
         warnings.extend(self.omitted_stages(&spec.after).await);
+        let reply = self
+            .propose_spec(author, request_id, spec, warnings)
+            .await?;
+        Ok(SubmitReply { learned, ..reply })
+    }
+
+    pub(super) async fn propose_spec(
+        &self,
+        author: &Author,
+        request_id: RequestId,
+        spec: ExperimentSpec,
+        mut warnings: Vec<String>,
+    ) -> Result<SubmitReply, ServiceError> {
+        warnings.extend(self.repeat_warning(request_id));
+        let name = spec.name.clone();
         let command = Command::SubmitExperiment(Box::new(SubmitExperiment { spec }));
         let (index, outcome) = self.propose(author, Some(request_id), command).await?;
         let Outcome::Submitted(id) = outcome else {
             return Err(key_reused());
         };
+        // After a repeat, the first submission has its own name.
+        let state = self.inner.consensus.state();
+        let name = state
+            .experiment(id)
+            .map_or(name, |first| first.spec.name.clone());
         Ok(SubmitReply {
             id: id.to_string(),
             name,
             index: index.0,
-            learned,
+            learned: Vec::new(),
             warnings,
         })
+    }
+
+    /// A repeated key drops the new request, which may differ from the first.
+    pub(super) fn repeat_warning(&self, request_id: RequestId) -> Option<String> {
+        self.inner.consensus.state().outcome_of(&request_id)?;
+        Some("this key was used before, so nothing new was submitted; the id is that of the first submission, without any later changes".to_owned())
     }
 
     /// The nodes that a person would like.
