@@ -616,6 +616,29 @@ fn verify_fails_on_other_predictions_in_a_text_file_but_not_on_another_duration(
 }
 
 #[test]
+fn a_script_that_never_reads_its_arguments_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[("fixed.sh", "echo --lr 0.3"), ("passes.sh", "echo \"$@\"")],
+    );
+    for (line, is_named) in [
+        ("bash fixed.sh --lr 0.1", true),
+        ("bash fixed.sh", false),
+        ("bash passes.sh --lr 0.1", false),
+    ] {
+        let job = ran(&node, &root, line, &[]);
+        assert_eq!(
+            job.said.contains("never reads its arguments"),
+            is_named,
+            "{line}: {}",
+            job.said
+        );
+    }
+}
+
+#[test]
 fn verify_compares_the_content_of_compressed_results() {
     let lab = Lab::new();
     let node = lab.one();

@@ -29,6 +29,7 @@ mod patterns;
 mod probes;
 mod programs;
 mod python;
+mod script_arguments;
 mod settings;
 mod shell;
 mod sidecars;
@@ -261,6 +262,7 @@ impl<'a> Scan<'a> {
         warnings.extend(self.library_warning());
         warnings.extend(self.checkout_name_warning());
         warnings.extend(self.parent_listing_warning());
+        warnings.extend(self.unread_arguments_warning(&request.command));
         warnings.extend(self.alias_warning(&request.command));
         warnings.extend(self.checkout_path_warning());
         warnings.extend(self.shared_memory_warning(&request.command));
