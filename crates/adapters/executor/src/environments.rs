@@ -7,6 +7,7 @@
 pub(crate) mod activation;
 mod build;
 pub(crate) mod conda;
+mod disk_use;
 mod fallback;
 mod flight;
 pub(crate) mod image;

@@ -62,20 +62,6 @@ pub(super) struct Job {
     pub(super) hidden: Option<Arc<Hidden>>,
 }
 
-/// An estimate, since the build changes the directory meanwhile.
-fn bytes_below(place: std::path::PathBuf) -> u64 {
-    let (mut waiting, mut bytes) = (vec![place], 0_u64);
-    while let Some(directory) = waiting.pop() {
-        for entry in directory.read_dir().into_iter().flatten().flatten() {
-            match entry.metadata() {
-                Ok(found) if found.is_dir() => waiting.push(entry.path()),
-                found => bytes = bytes.saturating_add(found.map_or(0, |file| file.len())),
-            }
-        }
-    }
-    bytes
-}
-
 /// Builds it; what a failed or cancelled one left is removed.
 pub(super) async fn build(
     environments: &Arc<Environments>,
@@ -90,7 +76,8 @@ pub(super) async fn build(
         for intervals in (1..4).chain(std::iter::repeat(4)) {
             tokio::time::sleep(PROGRESS_INTERVAL * intervals).await;
             let place = environments.shelf.place(&job.key);
-            let written = tokio::task::spawn_blocking(move || bytes_below(place)).await;
+            let written =
+                tokio::task::spawn_blocking(move || super::disk_use::bytes_below(place)).await;
             journal.say(format!(
                 "environment: still resolving, downloading or installing after {} s, using {} MiB of disk with downloads and temporary files",
                 started.elapsed().as_secs(),
