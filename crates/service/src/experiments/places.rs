@@ -181,13 +181,17 @@ pub(crate) fn useless_parameters(
             .clone()
             .any(|word| word.contains('=') && !word.contains(' '))
             && !arguments.clone().any(|word| word.starts_with("--"));
-        let option = if has_settings {
-            format!("{name}=")
-        } else {
-            format!("--{name} ")
+        let (option, setting) = (
+            format!("`--{name} {{{name}}}`"),
+            format!("`{name}={{{name}}}`"),
+        );
+        let form = match has_settings {
+            true => setting,
+            false if arguments.clone().any(|word| word.starts_with("--")) => option,
+            false => format!("{option}, or for Hydra {setting}"),
         };
         format!(
-            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}. To pass an option, give the command with `{option}{{{name}}}`"
+            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}. To pass an option, give the command with {form}"
         )
     };
     useless.take(MAX_WARNINGS).map(warning).collect()
@@ -253,6 +257,7 @@ mod tests {
             ("t.py --lr=1 a=1", "wd", "`--wd {wd}`"),
             ("t.py lr=1", "wd", "`wd={wd}`"),
             ("t.py", "LR", "`--env LR={LR}`"),
+            ("t.py", "lr", "`--lr {lr}`, or for Hydra `lr={lr}`"),
         ] {
             let spec = ExperimentSpec {
                 command: command.split(' ').map(str::to_owned).collect(),

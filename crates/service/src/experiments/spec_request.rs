@@ -280,7 +280,9 @@ fn name_from(command: &[String]) -> String {
             .collect::<String>()
     };
     let script = command.iter().skip(1).find(|word| {
-        !word.starts_with('-') && word.contains('.') && !word.contains(char::is_whitespace)
+        !word.starts_with('-')
+            && word.contains('.')
+            && !word.contains(|c: char| c == '=' || c.is_whitespace())
     });
     // The values of uv's options, such as `-p 3.12`, come before the script.
     let of_uv = (command.iter())
@@ -313,6 +315,10 @@ mod tests {
         );
         assert_eq!(name(&["sh", "-c", "cat /etc/a.conf; done"]), "sh");
         assert_eq!(name(&["/usr/bin/true"]), "true");
+        assert_eq!(
+            name(&["env", "PYTHONPATH=..", "python", "train.py"]),
+            "train.py"
+        );
         assert_eq!(name(&["uv", "run", "-p", "3.12", "train.py"]), "train.py");
     }
 }
