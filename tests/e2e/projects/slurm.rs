@@ -177,6 +177,35 @@ fn options_that_would_change_what_runs_are_named() {
     }
 }
 
+#[test]
+fn ignored_directives_that_change_the_result_say_how() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "#SBATCH --ntasks=4 --chdir=work -o out.txt -d afterok:7\nexec 2>&1\nsrun -n1 true\nsrun true";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("job.sh", script)]),
+        "sh job.sh",
+        &[],
+    );
+    for text in [
+        "--ntasks 4 (srun runs only task 0",
+        "--chdir work (the script starts",
+        "-o out.txt (no such file",
+        "-d afterok:7 (the job does not wait",
+    ] {
+        assert!(job.said.contains(text), "{}", job.said);
+    }
+    assert_eq!(
+        job.log
+            .matches("SLURM_NTASKS=4 is ignored; muster runs only task 0")
+            .count(),
+        1,
+        "{}",
+        job.log
+    );
+}
+
 /// Slurm 22.05 gives these files and values.
 #[test]
 fn steps_write_the_files_and_get_the_variables_that_they_do_under_slurm() {

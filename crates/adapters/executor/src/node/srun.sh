@@ -53,7 +53,7 @@ copying_to() {
 merged() { "$@" 2>&1; }
 swapped() { "$@" 7>&1 1>&2 2>&7 7>&-; }
 
-srun_tasks=${SLURM_NTASKS:-1} srun_output= srun_errors= srun_mode=truncate
+srun_tasks=${SLURM_NTASKS:-${MUSTER_SLURM_TASKS:-1}} srun_output= srun_errors= srun_mode=truncate
 while [ $# -gt 0 ]; do
     srun_name=$1 srun_value=
     case $1 in
@@ -98,7 +98,7 @@ while [ $# -gt 0 ]; do
     esac
 done
 [ $# -gt 0 ] || refuse "no command"
-[ "$srun_tasks" = 1 ] || echo "srun: SLURM_NTASKS=$srun_tasks is ignored; muster runs one task" >&2
+[ "$srun_tasks" = 1 ] || echo "srun: SLURM_NTASKS=$srun_tasks is ignored; muster runs only task 0, so work that is split by SLURM_PROCID is incomplete" >&2
 # mkdir is atomic, so concurrent steps get different numbers.
 srun_step=0
 until mkdir "${0%/*}/step-$srun_step" 2>/dev/null || [ ! -d "${0%/*}/step-$srun_step" ]; do

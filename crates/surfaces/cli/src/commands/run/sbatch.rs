@@ -56,7 +56,7 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
             _ => set(&mut arguments.options, name, value),
         };
         if result.is_none() {
-            ignored.push(written);
+            ignored.push(written + consequence(name));
             continue;
         }
         let translation = gpu_options(&arguments.options, value).filter(|_| !had_model);
@@ -79,6 +79,17 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         .map(|(verb, list)| format!("{DIRECTIVE} {verb}: {}", list.join(", ")))
         .chain(shebang_note(&script).filter(|_| has_shell))
         .collect()
+}
+
+/// For the ignored directives that change what the script computes or finds.
+fn consequence(name: &str) -> &'static str {
+    match name {
+        _ if TASKS.contains(&name) => " (srun runs only task 0; split work with --array)",
+        "--chdir" | "-D" => " (the script starts in your current directory; add a `cd` to it)",
+        "--output" | "-o" | "--error" | "-e" => " (no such file is written; see `muster logs`)",
+        "--dependency" | "-d" => " (the job does not wait; use `muster run --after`)",
+        _ => "",
+    }
 }
 
 /// What has no effect in a directive that was applied.
@@ -164,6 +175,9 @@ fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
         count == "1"
     });
     add_variable(options, "MUSTER_SLURM", "1");
+    if let Some((_, count)) = tasks.filter(|_| !has_one_task) {
+        add_variable(options, "MUSTER_SLURM_TASKS", count);
+    }
     // Scripts build paths and options from these.
     for (name, value) in directives {
         match name.as_str() {
