@@ -47,6 +47,19 @@ pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
         && let Some((line, text)) = cells().find(|(_, text)| is_grouped(text))
     {
         warnings.push(format!("Line {line}: {text} is read as a fraction, although other cells have a decimal comma; remove any thousands separators."));
+    } else if let Some((line, text)) = places[..=END].iter().flatten().find_map(|at| {
+        // Times that never reach 1,000, and whose fractions all have three digits, may be whole numbers instead.
+        let mut long = table
+            .rows
+            .iter()
+            .map(|row| (row.line, row.text(*at)))
+            .filter(|(_, text)| text.len() > 3);
+        let may_be_whole = long
+            .clone()
+            .all(|(_, text)| is_grouped(text) && !text.starts_with('0'));
+        long.next().filter(|_| may_be_whole)
+    }) {
+        warnings.push(format!("Line {line}: {text} is read as a fraction; if the point separates thousands, remove it."));
     }
     if let Some(at) = places[GPUS]
         && table.rows.iter().all(|row| row.text(at).is_empty())

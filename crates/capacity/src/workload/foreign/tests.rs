@@ -196,3 +196,21 @@ fn the_parts_of_a_swapped_swf_job_are_no_further_jobs() {
     let text = [(60, 1), (20, 2), (40, 3)].map(line).concat();
     assert_eq!(facts(read_swf(&text, &[]).unwrap()), [[0, 60, 0, 1, 0, 1]]);
 }
+
+#[test]
+fn times_whose_points_may_separate_thousands_get_a_warning() {
+    for (second, is_named) in [
+        ("900", true),
+        ("1.837", true),
+        ("0.125", false),
+        ("1837.125", false),
+    ] {
+        let text = format!("submit;duration;gpus\n0;1.800;1\n60;{second};1\n");
+        let warnings = read_table(&text, &[]).unwrap().1.concat();
+        assert_eq!(
+            warnings.contains("1.800 is read as a fraction"),
+            is_named,
+            "{second}"
+        );
+    }
+}
