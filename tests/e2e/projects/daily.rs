@@ -691,7 +691,7 @@ else:
 fn a_parameter_that_does_not_reach_the_codes_own_setting_gets_a_warning() {
     let lab = Lab::new();
     let node = lab.one();
-    let root = checkout(&lab, &[("t.sh", "lr=1"), ("p.yaml", "lr: 0.5")]);
+    let root = checkout(&lab, &[("t.sh", "lr=1\necho $1"), ("p.yaml", "lr: 0.5")]);
     for (line, is_warned) in [
         ("--param lr=0.5 sh t.sh", true),
         ("--params p.yaml sh t.sh", true),
