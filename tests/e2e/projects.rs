@@ -11,12 +11,16 @@ mod last_checkpoint;
 mod launchers;
 mod listings;
 mod lookups;
+mod parameters;
 mod places;
 mod probes;
 mod resuming;
 mod shadowing;
 mod shell_settings;
 mod slurm;
+mod stages;
+mod stop_rules;
+mod verify;
 mod wildcards;
 mod written_inputs;
 
