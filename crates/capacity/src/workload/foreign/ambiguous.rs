@@ -47,12 +47,12 @@ pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
         && let Some((line, text)) = cells().find(|(_, text)| is_grouped(text))
     {
         warnings.push(format!("Line {line}: {text} is read as a fraction, although other cells have a decimal comma; remove any thousands separators."));
-    } else if let Some((line, text)) = places[..=END].iter().flatten().find_map(|at| {
-        // Times that never reach 1,000, and whose fractions all have three digits, may be whole numbers instead.
+    } else if let Some((line, text)) = numeric().find_map(|at| {
+        // Numbers that never reach 1,000, and whose fractions all have three digits, may be whole numbers instead.
         let mut long = table
             .rows
             .iter()
-            .map(|row| (row.line, row.text(*at)))
+            .map(|row| (row.line, row.text(at)))
             .filter(|(_, text)| text.len() > 3);
         let may_be_whole = long
             .clone()

@@ -214,3 +214,10 @@ fn times_whose_points_may_separate_thousands_get_a_warning() {
         );
     }
 }
+
+#[test]
+fn memory_whose_points_may_separate_thousands_gets_a_warning() {
+    let text = "submit;duration;gpus;memory_mib\n0;60;1;16.384\n60;60;1;512\n";
+    let warnings = read_table(text, &[]).unwrap().1.concat();
+    assert!(warnings.contains("16.384 is read as a"), "{warnings}");
+}
