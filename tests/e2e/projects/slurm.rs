@@ -206,6 +206,25 @@ fn ignored_directives_that_change_the_result_say_how() {
     );
 }
 
+#[test]
+fn srun_counts_the_tasks_of_all_nodes_that_it_leaves_out() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (directives, tasks) in [
+        ("--nodes=2", 2),
+        ("-N 3 --ntasks-per-node=1", 3),
+        ("-N 2-4 --ntasks-per-node=4", 8),
+        ("-N 2 -n 6", 6),
+    ] {
+        let script = format!("#SBATCH {directives}\nsrun true 2>&1");
+        let root = checkout(&lab, &[("job.sh", &script)]);
+        let job = ran(&node, &root, "sh job.sh", &[]);
+        assert!(job.said.contains("(srun runs only task 0"), "{}", job.said);
+        let expected = format!("SLURM_NTASKS={tasks} is ignored");
+        assert!(job.log.contains(&expected), "{directives}: {}", job.log);
+    }
+}
+
 /// Slurm 22.05 gives these files and values.
 #[test]
 fn steps_write_the_files_and_get_the_variables_that_they_do_under_slurm() {

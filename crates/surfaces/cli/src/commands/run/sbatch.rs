@@ -13,7 +13,8 @@ const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 const LEADING_WORDS: usize = 3;
 /// A shell's options may have values, as in `bash -o pipefail -u job.sh`.
 const SHELL_WORDS: usize = 7;
-const TASKS: [&str; 3] = ["--ntasks", "-n", "--ntasks-per-node"];
+/// The options that decide how many tasks `srun` starts.
+const TASKS: [&str; 3] = ["--ntasks", "--ntasks-per-node", "--nodes"];
 /// The parameter that holds the index in a job array.
 const ARRAY_TASK: &str = "array_task";
 
@@ -84,7 +85,9 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
 /// For the ignored directives that change what the script computes or finds.
 fn consequence(name: &str) -> &'static str {
     match name {
-        _ if TASKS.contains(&name) => " (srun runs only task 0; split work with --array)",
+        _ if TASKS.contains(&long_name(name)) => {
+            " (srun runs only task 0; split work with --array)"
+        }
         "--chdir" | "-D" => " (the script starts in your current directory; add a `cd` to it)",
         "--output" | "-o" | "--error" | "-e" => " (no such file is written; see `muster logs`)",
         "--dependency" | "-d" => " (the job does not wait; use `muster run --after`)",
@@ -167,16 +170,19 @@ fn variable_of(option: &str) -> String {
 }
 
 fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
-    let tasks = directives
-        .iter()
-        .find(|(name, _)| TASKS.contains(&name.as_str()));
-    // Given a count, Lightning expects that many processes from `srun`, and starts none for further GPUs.
-    let has_one_task = tasks.map_or(options.needs.gpus.unwrap_or(0) <= 1_000, |(_, count)| {
-        count == "1"
+    let [total, per_node, nodes] = TASKS.map(|option| {
+        let (_, value) = (directives.iter()).find(|(name, _)| long_name(name) == option)?;
+        // A range of nodes counts as its minimum.
+        value.split('-').next()?.parse::<u64>().ok()
     });
+    let nodes = nodes.filter(|count| *count > 1);
+    let of_nodes = per_node.map(|count| count.saturating_mul(nodes.unwrap_or(1)));
+    let tasks = total.or(of_nodes).or(nodes);
+    // Given a count, Lightning expects that many processes from `srun`, and starts none for further GPUs.
+    let has_one_task = tasks.map_or(options.needs.gpus.unwrap_or(0) <= 1_000, |count| count == 1);
     add_variable(options, "MUSTER_SLURM", "1");
-    if let Some((_, count)) = tasks.filter(|_| !has_one_task) {
-        add_variable(options, "MUSTER_SLURM_TASKS", count);
+    if let Some(count) = tasks.filter(|_| !has_one_task) {
+        add_variable(options, "MUSTER_SLURM_TASKS", &count.to_string());
     }
     // Scripts build paths and options from these.
     for (name, value) in directives {
@@ -215,6 +221,8 @@ fn long_name(name: &str) -> &str {
         "-c" => "--cpus-per-task",
         "-a" => "--array",
         "-G" => "--gpus",
+        "-n" => "--ntasks",
+        "-N" => "--nodes",
         other => other,
     }
 }
