@@ -11,6 +11,7 @@ mod last_checkpoint;
 mod launchers;
 mod listings;
 mod lookups;
+mod node_results;
 mod parameters;
 mod places;
 mod probes;

@@ -1,5 +1,6 @@
 //! Readers for the files and patterns that users bring. Each format has one reader, shared by every crate that needs it.
 
+pub mod absolute_path;
 pub mod archive;
 pub mod curves;
 pub mod events;

@@ -310,3 +310,32 @@ fn credentials_in_a_dotenv_file_that_git_does_not_ignore_get_a_warning() {
         assert!(!said.contains("abc123"), "{said}");
     }
 }
+
+#[test]
+fn other_untracked_files_with_credentials_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (name, text, is_warned) in [
+        (".env.production", "hub_token=abc123", true),
+        ("conf/site.env", "DB=postgres://me:abc123@db/study", true),
+        (".envrc", "export HUB_TOKEN=abc123", true),
+        ("secrets.yaml", "hub:\n  api_key: abc123", true),
+        ("kaggle.json", r#"{"username":"me","key":"abc123"}"#, true),
+        (".netrc", "machine hub login me password abc123", true),
+        (
+            "id_ed25519",
+            "-----BEGIN OPENSSH PRIVATE KEY-----\nabc123",
+            true,
+        ),
+        (".env.example", "HUB_TOKEN=abc123", false),
+        ("ca.pem", "-----BEGIN CERTIFICATE-----\nabc123", false),
+        ("tokenizer.json", r#"{"pad_token":"abc123"}"#, false),
+        ("secrets.py", "API_KEY = os.environ['API_KEY']", false),
+    ] {
+        let root = checkout(&lab, &[(name, text)]);
+        let said = ran(&node, &root, "true", &[]).said;
+        assert_eq!(said.contains("others can"), is_warned, "{name}: {said}");
+        assert!(!said.contains("abc123"), "{said}");
+        std::fs::remove_file(root.join(name)).unwrap();
+    }
+}

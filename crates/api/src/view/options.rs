@@ -41,6 +41,10 @@ macro_rules! options {
             /// What else any submitted code names and only the submitter has, such as `../results` or `$FOLD`. It is only shown, and dropped likewise.
             #[serde(default, skip_serializing_if = "is_default")]
             pub omitted_names: Vec<String>,
+            /// Absolute paths that the code names, such as `/scratch`. When an attempt ends, its node names the new files there.
+            /// Below data level 9 they are dropped.
+            #[serde(default, skip_serializing_if = "is_default")]
+            pub absolute_paths: Vec<String>,
             /// Refuse instead of waiting when no node of the cluster could ever run it.
             #[serde(default)]
             pub fail_if_impossible: bool,
@@ -85,6 +89,13 @@ macro_rules! options {
                 self.fail_if_impossible = changes.fail_if_impossible;
                 $(merge::$merge(&mut self.$name, changes.$name);)+
                 self
+            }
+
+            /// Removes what the command line adds for its warnings, which needs data level 9.
+            pub fn clear_hints(&mut self) {
+                self.omitted_paths.clear();
+                self.omitted_names.clear();
+                self.absolute_paths.clear();
             }
         }
 

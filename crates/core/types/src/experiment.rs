@@ -184,6 +184,8 @@ pub struct ExperimentSpec {
     pub omitted_paths: Since<9, Vec<String>>,
     /// What else any submitted code names and only the submitter has, such as `../results` or `$FOLD`. It is only shown.
     pub omitted_names: Since<9, Vec<String>>,
+    /// Absolute paths that the code names. When an attempt ends, its node names the new files there.
+    pub absolute_paths: Since<9, Vec<String>>,
 }
 
 impl ExperimentSpec {

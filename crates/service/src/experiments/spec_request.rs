@@ -66,6 +66,7 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
     Ok(ExperimentSpec {
         omitted_paths: omitted_paths_of(request.omitted_paths)?,
         omitted_names: Since(request.omitted_names),
+        absolute_paths: absolute_paths_of(request.absolute_paths)?,
         begins_from: None,
         after: Since::default(), // Resolved by the leader.
         name,
@@ -106,6 +107,13 @@ fn omitted_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, Service
         validate_tree_path(beside.unwrap_or(path)).map_err(|error| invalid(&error.to_string()))?;
     }
     Ok(Since(paths))
+}
+
+fn absolute_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, ServiceError> {
+    match paths.iter().find(|path| !path.starts_with('/')) {
+        Some(path) => Err(invalid(&format!("{path:?} is not an absolute path"))),
+        None => Ok(Since(paths)),
+    }
 }
 
 /// Validates the output and checkpoint paths as they are after substitution of the parameters, `varied` ones included.

@@ -126,6 +126,7 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
         terminal: spec.sandbox.terminal,
         omitted_paths: spec.omitted_paths.to_vec(),
         omitted_names: spec.omitted_names.to_vec(),
+        absolute_paths: spec.absolute_paths.to_vec(),
         working_directory: spec.working_directory.clone(),
         variables: spec.variables.clone(),
         secrets: spec.sandbox.secrets.iter().map(secret_request).collect(),

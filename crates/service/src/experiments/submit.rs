@@ -44,8 +44,7 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         // The user did not ask for them, so they must not block submissions during an upgrade.
         if self.data_level() < 9 {
-            request.omitted_paths.clear();
-            request.omitted_names.clear();
+            request.clear_hints();
         }
         if let Some(source) = &request.source {
             let tree = source

@@ -54,6 +54,9 @@ pub(crate) struct WorkspacePlan {
     /// As in the experiment's specification.
     #[serde(skip)]
     pub(crate) omitted_paths: Vec<String>,
+    /// Where the node searches for results at the job's end.
+    #[serde(skip)]
+    pub(crate) absolute_paths: Vec<String>,
     /// Which packages the job got, if the submitted ones could not be installed.
     #[serde(skip)]
     pub(crate) fallback: Option<String>,
@@ -74,6 +77,7 @@ impl WorkspacePlan {
             || !self.omitted_paths.is_empty()
             || self.fallback.is_some()
             || !self.warnings.is_empty()
+            || !self.absolute_paths.is_empty()
         {
             let additions = (
                 &self.earlier_metrics,
@@ -82,6 +86,7 @@ impl WorkspacePlan {
                 &self.omitted_paths,
                 &self.fallback,
                 &self.warnings,
+                &self.absolute_paths,
             );
             durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
         }
@@ -92,8 +97,15 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let additions = read(ADDITIONS)?.unwrap_or_default();
-        let (earlier_metrics, counting, data_mounts, omitted_paths, fallback, warnings) =
-            codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
+        let (
+            earlier_metrics,
+            counting,
+            data_mounts,
+            omitted_paths,
+            fallback,
+            warnings,
+            absolute_paths,
+        ) = codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
             .join(FILE)
@@ -107,6 +119,7 @@ impl WorkspacePlan {
             omitted_paths,
             fallback,
             warnings,
+            absolute_paths,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
     }

@@ -165,15 +165,13 @@ pub(super) fn selected_outputs(
         .rfind(|(name, _)| name == "HOME")
         .map(|(_, home)| Path::new(home));
     let node_directory = directory.root.ancestors().nth(2).unwrap_or(&directory.root);
-    let home = home
-        .filter(|_| plan.cache.is_none())
-        .map(|home| (home, node_directory));
     let added = data::added(directory);
     let elsewhere = Some(outputs::Elsewhere {
         has_ended,
         temporary: &temporary,
         added: &added,
-        home,
+        home: home.filter(|_| plan.cache.is_none()),
+        node_directory,
     });
     let mut left = outputs::find_with((&work, below), &wanted, &plan, elsewhere);
     if !has_ended {

@@ -20,7 +20,7 @@ use crate::sandbox::protection::Confinement;
 use crate::workspace::carry_over::Places;
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::walk::{Seen, Walk};
-use crate::workspace::outputs::{TEMPORARY_PLACES, deletions};
+use crate::workspace::outputs::{TEMPORARY_PLACES, absolute, deletions};
 use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log::{content_key, path_key};
 use crate::workspace::{checkpoints, data, file_order, mount_point, tool_state};
@@ -97,6 +97,10 @@ pub(super) fn materialize(
             metric_patterns: spec.policy.metric_patterns.to_vec(),
             earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
             omitted_paths: spec.omitted_paths.to_vec(),
+            absolute_paths: match confinement.container {
+                Some(_) => Vec::new(),
+                None => absolute::paths_of(spec, confinement.is_apart),
+            },
             warnings: start.warnings.clone(),
             counting: start.counting.clone(),
             baseline: attacher.log_keys.drain(..).collect(),

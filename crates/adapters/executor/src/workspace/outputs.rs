@@ -1,9 +1,10 @@
 //! Selects the outputs of an attempt in its working tree, within the limits.
 
+pub(crate) mod absolute;
 pub(crate) mod checkout;
 pub(crate) mod deletions;
-mod home;
 mod links;
+mod new_files;
 mod outside;
 mod priority;
 pub(crate) mod shared_memory;
@@ -11,6 +12,7 @@ pub(crate) mod walk;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use formats::path_pattern::PathPattern;
@@ -130,8 +132,10 @@ pub(crate) struct Elsewhere<'a> {
     pub(crate) temporary: &'a Path,
     /// What it added to its data sets.
     pub(crate) added: &'a Path,
-    /// Its home if that outlasts it, with the node's own directory.
-    pub(crate) home: Option<(&'a Path, &'a Path)>,
+    /// Its home, if that outlasts it.
+    pub(crate) home: Option<&'a Path>,
+    /// It is not searched.
+    pub(crate) node_directory: &'a Path,
 }
 
 /// The same, where [`Outputs::CHANGED`] selects what differs from the baseline of `plan`, and the models `elsewhere`.
@@ -180,7 +184,7 @@ pub(crate) fn find_with(
             selection.left_out.truncate(known_notes);
             return selection.finish(outputs.limit_bytes());
         }
-        let of_home = elsewhere.home.map(|(home, ..)| home.join(".cache"));
+        let of_home = elsewhere.home.map(|home| home.join(".cache"));
         let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);
         let of_tree = std::mem::take(&mut selection.caches).into_iter();
         let of_tree = of_tree.map(|path| (work.join(&path), output_path(below, &path)));
@@ -192,9 +196,7 @@ pub(crate) fn find_with(
                 selection.name_models_in_cache(&cache, &name, start);
             }
         }
-        if let Some(((home, node_directory), start)) = elsewhere.home.zip(plan.written) {
-            selection.name_models_at_home(home, start, node_directory);
-        }
+        selection.name_files_on_node(work, plan, &elsewhere);
         selection.name_models_in_shared_memory(elsewhere.temporary);
         selection.name_deletions((work, below), elsewhere.temporary, plan);
     }
@@ -216,6 +218,27 @@ struct Selection {
 }
 
 impl Selection {
+    /// Names the results that stay on the node: those at absolute paths, and in a real home.
+    fn name_files_on_node(&mut self, work: &Path, plan: &WorkspacePlan, elsewhere: &Elsewhere<'_>) {
+        let (Some(start), Ok(tree)) = (plan.written, work.metadata()) else {
+            return;
+        };
+        let search = absolute::Search {
+            start,
+            owner: tree.uid(),
+            node_directory: elsewhere.node_directory.to_owned(),
+        };
+        let named = search.run(&plan.absolute_paths);
+        self.name_outside(
+            &Vec::from_iter(named.iter().cloned()),
+            "written while it ran, by it or another program, and still on its node",
+            outside::BELOW_START,
+        );
+        if let Some(home) = elsewhere.home {
+            self.name_models_at_home(home, start, elsewhere.node_directory, &named);
+        }
+    }
+
     fn add_changed(
         &mut self,
         (work, below): (&Path, &str),

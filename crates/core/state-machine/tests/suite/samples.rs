@@ -106,6 +106,7 @@ pub(crate) fn spec(name: &str) -> ExperimentSpec {
         after: Default::default(),
         omitted_paths: Default::default(),
         omitted_names: Default::default(),
+        absolute_paths: Default::default(),
         outputs: types::Outputs {
             disabled: Default::default(),
             paths: vec!["out/model.pt".to_owned()],

@@ -106,9 +106,10 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     }
     match submit_and_report(request.clone(), &arguments, &key, session).await {
         // A node of release 0.2 rejects these fields.
-        Err(Error::Refused { view, .. }) if view.message.contains("`omitted_") => {
-            request.omitted_paths.clear();
-            request.omitted_names.clear();
+        Err(Error::Refused { view, .. })
+            if view.message.contains("`omitted_") || view.message.contains("`absolute_paths`") =>
+        {
+            request.clear_hints();
             submit_and_report(request, &arguments, &key, session).await
         }
         result => result,

@@ -14,10 +14,10 @@ use std::time::SystemTime;
 use formats::weights::integrity::{is_of_pytorch, is_serialized};
 
 use self::names::{
-    directory_of, is_figure, is_saved_among_downloads, is_state, is_surely_result, is_table,
-    is_trained_model, is_worth_naming, may_be_own, may_be_own_model,
+    directory_of, is_figure, is_saved_among_downloads, is_state, is_table, is_trained_model,
+    is_worth_naming, may_be_own_model,
 };
-pub(super) use self::names::{has_result_word, is_named_like_result};
+pub(super) use self::names::{has_result_word, is_named_like_result, is_surely_result, may_be_own};
 pub(crate) use self::names::{is_scratch, is_surely_model};
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
@@ -224,6 +224,7 @@ impl Selection {
         home: &Path,
         start: SystemTime,
         node_directory: &Path,
+        already_named: &BTreeSet<String>,
     ) {
         // Other programs of the account write there too, so only the formats and names that are typical of results count.
         let is_result = |path: &str| {
@@ -235,7 +236,8 @@ impl Selection {
             directory != home && created.is_ok_and(|time| time >= start)
         };
         let mut has_model_format = content_test((home, ""), is_serialized);
-        let mut models = super::home::files_since(home, start, node_directory);
+        let mut models = super::new_files::files_since(home, start, node_directory);
+        models.retain(|path| !already_named.contains(path));
         models.retain(|path| {
             let inside = path.get(home.as_os_str().len()..).unwrap_or_default();
             // Programs keep their settings and state in hidden directories.
@@ -266,7 +268,7 @@ impl Selection {
         if cache.is_symlink() {
             return;
         }
-        let found = super::home::files_since(cache, start, Path::new(""));
+        let found = super::new_files::files_since(cache, start, Path::new(""));
         let mut has_model_format = content_test((cache, ""), is_serialized);
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_of_tool = super::walk::is_of_tool(cache);
@@ -346,7 +348,12 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, "1").unwrap();
             let mut selection = super::Selection::default();
-            selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
+            selection.name_models_at_home(
+                home.path(),
+                std::time::UNIX_EPOCH,
+                "".as_ref(),
+                &[].into(),
+            );
             let said = selection.left_out.concat();
             assert_eq!(said.contains(name), is_named, "{name}");
         }
@@ -370,7 +377,7 @@ mod tests {
             std::fs::write(home.path().join(name), text).unwrap();
         }
         let mut selection = super::Selection::default();
-        selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
+        selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref(), &[].into());
         assert_eq!(
             files.map(|(name, _)| selection.left_out[0].contains(name)),
             [true, true, true, true, true, true, true, false]

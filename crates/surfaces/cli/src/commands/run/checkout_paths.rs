@@ -109,6 +109,7 @@ pub(super) fn redirect(
     let start = code.root.join(&code.working_directory);
     let (shared, provided) = declared_paths(request);
     request.omitted_names = named.omitted;
+    request.absolute_paths = named.absolute;
     let mut checkout = Checkout {
         code,
         names: names_of(&code.root, &code.working_directory),

@@ -38,7 +38,7 @@ pub(super) async fn store(
         let source = (&*real, Some((start.clone(), path.clone())));
         let (captured, answer) = data::store(source, (&name, None, None), session).await?;
         let prefix = format!("{}/", relative(&start, &path));
-        if let Some(warning) = super::inputs::dotenv_warning(&captured, &prefix) {
+        for warning in super::inputs::credential_warnings(&captured, &prefix) {
             session.terminal.warn(&warning);
         }
         let versions = parse::<DataView>(&answer, "a list of data sets")?

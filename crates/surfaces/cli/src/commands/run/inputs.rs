@@ -46,7 +46,7 @@ use api::SubmitRequest;
 
 pub(super) use self::absolute::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
 pub(super) use self::advice::{includable, too_far, warnings_of};
-pub(super) use self::credentials::dotenv_warning;
+pub(super) use self::credentials::credential_warnings;
 use self::directories::OutputDirectories;
 pub(super) use self::lines::is_output_in;
 use self::source::{extension, is_script, source_of};
@@ -78,6 +78,8 @@ pub(super) struct Named {
     pub(super) imported: BTreeSet<String>,
     /// For [`SubmitRequest::omitted_names`].
     pub(super) omitted: Vec<String>,
+    /// For [`SubmitRequest::absolute_paths`].
+    pub(super) absolute: Vec<String>,
 }
 
 struct Scan<'a> {
@@ -198,13 +200,14 @@ pub(super) fn named_by(
             .then(|| "PYTHONPATH".to_owned()),
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
-    warnings.extend(replaced.into_iter().chain(dotenv_warning(code, "")));
+    warnings.extend(replaced.into_iter().chain(credential_warnings(code, "")));
     warnings.extend(scan.other_warnings(request));
     let output_directories = std::mem::take(&mut scan.output_directories).needed();
     Named {
         paths: &(&scan.read - &scan.written) | &scan.tested,
         omitted: scan.omitted_names(&output_directories, &request.command),
         temporary: scan.temporary_inputs(&request.command),
+        absolute: scan.absolute_paths(),
         warnings,
         imported: scan.imported,
         output_directories,

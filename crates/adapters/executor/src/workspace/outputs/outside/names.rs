@@ -76,7 +76,7 @@ pub(crate) fn is_surely_model(path: &str) -> bool {
 }
 
 /// Whether neither a tool nor a download is known to put a file there.
-pub(super) fn may_be_own(path: &str) -> bool {
+pub(in crate::workspace::outputs) fn may_be_own(path: &str) -> bool {
     !is_of_tool(path) && !is_download(path)
 }
 
@@ -118,7 +118,7 @@ pub(super) fn is_figure(path: &str) -> bool {
 }
 
 /// Unlike the state of a desktop program, which may be a database or have any name.
-pub(super) fn is_surely_result(path: &str) -> bool {
+pub(in crate::workspace::outputs) fn is_surely_result(path: &str) -> bool {
     let is_text = [".json", ".jsonl", ".txt"]
         .iter()
         .any(|end| path.ends_with(end));

@@ -1,9 +1,11 @@
-//! Recognizes credentials among variables, and in a submitted `.env`.
+//! Recognizes credentials among variables, and in submitted files.
 
 use types::SourceTree;
 
 use crate::capture::Capture;
 
+const MAX_FILE_BYTES: u64 = 64 << 10;
+const MAX_WARNINGS: usize = 5;
 /// A part of the name ends in one, as in `APIKEY` but not in `KEYPOINTS` or `MAX_TOKENS`.
 const CREDENTIAL_WORDS: [&str; 9] = [
     "TOKEN",
@@ -30,31 +32,71 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
         || has_password(value)
 }
 
-/// For a `.env` that git neither tracks nor ignores. It is submitted like any such file, because the code may load it.
+/// Whether a file of this name commonly holds credentials. Other settings have too many harmless `token`s and `key`s.
+fn may_hold_credentials(name: &str) -> bool {
+    const WORDS: &str =
+        "env envrc netrc pypirc kaggle secret secrets credentials pem key rsa ecdsa ed25519";
+    const HARMLESS: &str = "example sample template dist pub py sh md";
+    let words = Vec::from_iter(name.split(['.', '_', '-']));
+    let has = |list: &str| list.split(' ').any(|word| words.contains(&word));
+    (has(WORDS) || words.starts_with(&["service", "account"])) && !has(HARMLESS)
+}
+
+/// The names of the credentials that have a value in `text`, which has lines or JSON of names and values.
+fn credentials_in(text: &str) -> Vec<&str> {
+    if text.contains("PRIVATE KEY-----") {
+        return vec!["a private key"];
+    }
+    let lines = text.lines().map(str::trim);
+    let lines = lines.filter(|line| !line.starts_with('#'));
+    let fields = lines
+        .flat_map(|line| line.split([',', '{']))
+        .filter_map(|field| {
+            let of_netrc = || Some(("password", field.split_once("password ")?.1));
+            let field = field.trim_start_matches("export ");
+            field.split_once(['=', ':']).or_else(of_netrc)
+        });
+    let fields =
+        fields.map(|(name, value)| [name, value].map(|text| text.trim_matches([' ', '"', '\''])));
+    fields
+        .filter(|[name, value]| {
+            !value.is_empty()
+                && !value.starts_with('$')
+                && is_credential(&name.to_uppercase(), value)
+        })
+        .map(|[name, _]| name)
+        .collect()
+}
+
+/// For the files with credentials that git neither tracks nor ignores. They are submitted like any such file, because jobs that
+/// load them must keep working.
 ///
 /// `prefix` is the path of an included directory, or empty for the code.
-pub(in super::super) fn dotenv_warning(code: &Capture, prefix: &str) -> Option<String> {
-    let is_dotenv = |path: &&str| matches!(path.rsplit('/').next(), Some(".env" | ".env.local"));
-    let lists = if prefix.is_empty() {
-        ".gitignore or .musterignore"
-    } else {
-        ".musterignore"
+pub(in super::super) fn credential_warnings(code: &Capture, prefix: &str) -> Vec<String> {
+    let is_suspect = |path: &&str| {
+        may_hold_credentials(path.rsplit('/').next().unwrap_or(path))
+            && (code.root.join(path).metadata()).is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
     };
-    code.captured_paths().filter(is_dotenv).find_map(|path| {
-        let SourceTree::V1 { git, .. } = code.decoded_tree()?;
-        let is_untracked = git.is_none_or(|git| git.untracked.iter().any(|other| other == path));
-        let text = formats::text::read(&code.root.join(path)).unwrap_or_default(); // Then it has no variables.
-        let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-        let fields = lines.filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
-        let names = Vec::from_iter(fields.filter_map(|(name, value)| {
-            let value = value.trim_matches([' ', '"', '\'']);
-            (!value.is_empty() && is_credential(name, value)).then_some(name.trim())
-        }));
-        (is_untracked && !names.is_empty()).then(|| {
+    let mut suspects = code.captured_paths().filter(is_suspect).peekable();
+    let Some(SourceTree::V1 { git, .. }) = suspects.peek().and_then(|_| code.decoded_tree()) else {
+        return Vec::new();
+    };
+    let is_untracked =
+        |path: &&str| (git.as_ref()).is_none_or(|git| git.untracked.iter().any(|one| one == path));
+    let lists = match prefix {
+        "" => ".gitignore or .musterignore",
+        _ => ".musterignore",
+    };
+    let warning_of = |path: &str| {
+        let text = formats::text::read(&code.root.join(path)).unwrap_or_default(); // Then it has no credentials.
+        let names = credentials_in(&text);
+        (!names.is_empty()).then(|| {
             format!(
                 "{prefix}{path} is submitted with {}, which others can then read; add it to {lists}, and use `--secret`",
                 api::abridged(&names)
             )
         })
-    })
+    };
+    let warnings = suspects.filter(is_untracked).filter_map(warning_of);
+    warnings.take(MAX_WARNINGS).collect()
 }

@@ -1,9 +1,10 @@
-//! Results that the code writes to an absolute path, such as `/scratch`. The node does not search there.
+//! Results that the code writes to an absolute path, such as `/scratch`. They stay on the node.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
+use formats::absolute_path::starts_in;
 
 use super::absolute::expanded;
 use super::lines::{context_of, has_output_word, is_loaded};
@@ -11,6 +12,8 @@ use super::source::{extension, source_of};
 use super::temporary::leading_path;
 use super::{MAX_NAMED, Scan};
 
+/// The paths are part of the experiment, which every replica keeps in memory.
+const MAX_PATH_BYTES: usize = 1 << 10;
 /// They hold no results, or the node searches them.
 const OTHER_PLACES: &str = "/bin /dev /etc /lib /proc /run /sbin /sys /tmp /usr /var/tmp";
 /// They mark an output that is no result.
@@ -62,6 +65,30 @@ fn is_writable(path: &Path) -> bool {
 }
 
 impl Scan<'_> {
+    /// The fixed starts of the absolute paths in the code and its settings. Those most likely to be real come first.
+    pub(super) fn absolute_paths(&self) -> Vec<String> {
+        let mut paths = BTreeSet::new();
+        for file in &self.files {
+            let text = source_of(file).1;
+            let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
+            paths.extend(starts_in(&Vec::from_iter(lines).join("\n")));
+        }
+        // Text such as `/model.pt` or `/train_{epoch}` is appended to another path.
+        paths.retain(|path| path[1..].contains('/') || !path.contains(['.', ' ']));
+
+        let mut paths = Vec::from_iter(paths);
+        paths.sort_by_cached_key(|path| {
+            let top = PathBuf::from_iter(Path::new(path).components().take(2));
+            (!top.exists(), path.len())
+        });
+        let mut bytes = 0;
+        paths.retain(|path| {
+            bytes += path.len() + 1;
+            bytes <= MAX_PATH_BYTES
+        });
+        paths
+    }
+
     pub(super) fn node_output_warning(&self, request: &SubmitRequest) -> Option<String> {
         let options = request.command.windows(2).map(|pair| pair.join(" "));
         let settings = request.parameters.iter().chain(&request.variables);

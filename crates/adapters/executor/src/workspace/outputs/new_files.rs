@@ -1,31 +1,50 @@
-//! Searches a real home directory for the models that a job wrote.
+//! Searches a directory of the node, such as a home, for the files that a job wrote.
 
 use std::collections::VecDeque;
+use std::fs::Metadata;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// A home may be huge, and the job holds its resources during the search. So the effort grows with the job's duration.
+/// The directory may be huge, and the job holds its resources during the search. So the effort grows with the job's duration.
 const ENTRIES_PER_SECOND: usize = 2_000;
 const MAX_ENTRIES: usize = 100_000;
 /// Of one unchanged directory, so that a data set does not use up the budget.
 const MAX_UNCHANGED_ENTRIES: usize = 200;
 
-/// The files that were modified since `start`.
+/// How many entries one search may read for a job that began at `start`.
+pub(super) fn budget_since(start: SystemTime) -> usize {
+    let seconds = usize::try_from(start.elapsed().unwrap_or_default().as_secs()).unwrap_or(0);
+    (seconds + 1)
+        .saturating_mul(ENTRIES_PER_SECOND)
+        .min(MAX_ENTRIES)
+}
+
+/// Whether it was modified or created since `start`. A copy may have the modification time of its original.
+pub(super) fn is_new(entry: &Metadata, start: SystemTime) -> bool {
+    let times = [entry.modified(), entry.created()];
+    times.into_iter().flatten().any(|time| time >= start)
+}
+
+pub(super) fn files_since(root: &Path, start: SystemTime, node_directory: &Path) -> Vec<String> {
+    search(root, start, node_directory, budget_since(start))
+}
+
+/// The files that are new since `start`, among `budget` entries.
 ///
 /// Changed directories come first. The others follow by depth, because overwriting a file does not change its directory.
 /// Unchanged hidden ones come last, because most belong to tools.
-pub(super) fn files_since(home: &Path, start: SystemTime, node_directory: &Path) -> Vec<String> {
-    let seconds = usize::try_from(start.elapsed().unwrap_or_default().as_secs()).unwrap_or(0);
-    let mut budget = (seconds + 1)
-        .saturating_mul(ENTRIES_PER_SECOND)
-        .min(MAX_ENTRIES);
-
-    let (mut waiting, mut models) = (VecDeque::from([(home.to_owned(), MAX_ENTRIES)]), Vec::new());
+pub(super) fn search(
+    root: &Path,
+    start: SystemTime,
+    node_directory: &Path,
+    mut budget: usize,
+) -> Vec<String> {
+    let (mut waiting, mut models) = (VecDeque::from([(root.to_owned(), MAX_ENTRIES)]), Vec::new());
     let mut hidden = VecDeque::new();
     while budget > 0
         && let Some((directory, limit)) = waiting.pop_front().or_else(|| hidden.pop_front())
     {
-        let skips_unchanged = directory != home && is_code(&directory);
+        let skips_unchanged = directory != root && is_code(&directory);
         // What cannot be read is not named.
         let entries = directory.read_dir().into_iter().flatten().flatten();
         for entry in entries.take(limit.min(budget)) {
@@ -37,12 +56,7 @@ pub(super) fn files_since(home: &Path, start: SystemTime, node_directory: &Path)
                 continue;
             }
             let is_hidden = name.as_encoded_bytes().starts_with(b".");
-            let is_new = || {
-                entry
-                    .metadata()
-                    .and_then(|file| file.modified())
-                    .is_ok_and(|time| time >= start)
-            };
+            let is_new = || entry.metadata().is_ok_and(|found| is_new(&found, start));
             let Ok(kind) = entry.file_type() else {
                 continue;
             };
@@ -70,7 +84,7 @@ fn is_code(directory: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File};
-    use std::time::{Duration, UNIX_EPOCH};
+    use std::time::Duration;
 
     use super::*;
 
@@ -82,17 +96,10 @@ mod tests {
         for name in ["new", "old"] {
             fs::write(at(&format!("study/fold/1/{name}.pt")), "weights").unwrap();
         }
-        for old in ["study", "study/fold", "study/fold/1", "study/fold/1/old.pt"] {
-            File::open(at(old))
-                .unwrap()
-                .set_modified(UNIX_EPOCH)
-                .unwrap();
-        }
-        let found = files_since(
-            home.path(),
-            UNIX_EPOCH + Duration::from_secs(1),
-            &at("node"),
-        );
+        let start = SystemTime::now() + Duration::from_secs(60);
+        let new = File::open(at("study/fold/1/new.pt")).unwrap();
+        new.set_modified(start + Duration::from_secs(60)).unwrap();
+        let found = files_since(home.path(), start, &at("node"));
         assert_eq!(found, [at("study/fold/1/new.pt").to_str().unwrap()]);
     }
 }
