@@ -75,3 +75,35 @@ fn inputs_caches_and_declared_directories_are_not_named() {
         assert!(!shown.contains("not kept"), "{script}: {shown}");
     }
 }
+
+#[test]
+fn a_job_without_its_own_tmp_has_its_results_in_tmp_and_above_the_checkout_named() {
+    if !crate::secrets::is_root() {
+        return;
+    }
+    // A file in the place of the mount point keeps the node from mounting the working tree.
+    for (obstacle, place) in [
+        ("true", "/var/tmp"),
+        ("touch /var/tmp/muster-workspace", ".."),
+    ] {
+        let lab = Lab::new();
+        let mut node = lab.machine("a");
+        let script = format!("mount -t tmpfs none /var/tmp; {obstacle}; exec \"$@\"");
+        let wrapper = ["unshare", "--mount", "sh", "-ec", &script, "sh"];
+        node.wrapper = wrapper.map(str::to_owned).to_vec();
+        node.up(&["--new"]);
+
+        let own = lab.path().join("last.pt").display().to_string();
+        let script = format!(
+            "up=..; mkdir $up/out; for f in best.pt out/loss.png out/w.pt; do echo 1 > $up/$f; done; F={own}; echo 1 > $F"
+        );
+        let root = checkout(&lab, &[("t.sh", &script), ("quiet.sh", "echo 1 > w.pt")]);
+        let shown = listing(&node, &root, "sh t.sh");
+        for name in ["best.pt", "out/loss.png", "out/w.pt"] {
+            assert!(shown.contains(&format!("{place}/{name}")), "{shown}");
+        }
+        assert!(shown.contains(&own), "{shown}");
+        let shown = listing(&node, &root, "sh quiet.sh");
+        assert!(!shown.contains("not kept"), "{shown}");
+    }
+}

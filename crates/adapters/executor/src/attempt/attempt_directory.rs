@@ -32,6 +32,13 @@ impl AttemptDirectory {
         }
     }
 
+    /// Whether the node creates a directory of this name in an attempt's directory.
+    pub(crate) fn is_own_directory(name: &str) -> bool {
+        const OWN: &str = "work tmp artifacts records data overlays install";
+        OWN.split(' ')
+            .any(|own| name.split('.').next() == Some(own))
+    }
+
     pub(crate) fn work(&self) -> PathBuf {
         self.root.join("work")
     }

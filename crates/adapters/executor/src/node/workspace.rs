@@ -97,10 +97,7 @@ pub(super) fn materialize(
             metric_patterns: spec.policy.metric_patterns.to_vec(),
             earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
             omitted_paths: spec.omitted_paths.to_vec(),
-            absolute_paths: match confinement.container {
-                Some(_) => Vec::new(),
-                None => absolute::paths_of(spec, confinement.is_apart),
-            },
+            absolute_paths: absolute::paths_of(spec, &confinement),
             warnings: start.warnings.clone(),
             counting: start.counting.clone(),
             baseline: attacher.log_keys.drain(..).collect(),

@@ -218,7 +218,7 @@ struct Selection {
 }
 
 impl Selection {
-    /// Names the results that stay on the node: those at absolute paths, and in a real home.
+    /// Names the results in the node's own directories: at absolute paths, above the working tree, and in a real home.
     fn name_files_on_node(&mut self, work: &Path, plan: &WorkspacePlan, elsewhere: &Elsewhere<'_>) {
         let (Some(start), Ok(tree)) = (plan.written, work.metadata()) else {
             return;
@@ -234,6 +234,9 @@ impl Selection {
             "written while it ran, by it or another program, and still on its node",
             outside::BELOW_START,
         );
+        if let Some(attempt) = work.parent().filter(|_| !plan.is_mounted) {
+            self.name_files_above(attempt);
+        }
         if let Some(home) = elsewhere.home {
             self.name_models_at_home(home, start, elsewhere.node_directory, &named);
         }

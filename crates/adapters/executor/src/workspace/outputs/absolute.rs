@@ -13,7 +13,8 @@ use formats::absolute_path::starts_in;
 use types::ExperimentSpec;
 
 use super::new_files;
-use super::outside::{is_scratch, is_surely_model, is_surely_result, may_be_own};
+use super::outside::{is_figure, is_scratch, is_surely_model, is_surely_result, may_be_own};
+use crate::sandbox::protection::Confinement;
 
 const MAX_PATHS: usize = 64;
 /// Read of the directory above a path.
@@ -22,8 +23,11 @@ const MAX_SIBLINGS: usize = 2_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const TEMPORARY: [&str; 2] = ["/tmp", "/var/tmp"];
 
-/// The paths from which the search starts. With `has_own_tmp`, the node's `/tmp` is not the job's.
-pub(crate) fn paths_of(spec: &ExperimentSpec, has_own_tmp: bool) -> Vec<String> {
+/// The paths from which the search starts.
+pub(crate) fn paths_of(spec: &ExperimentSpec, confinement: &Confinement) -> Vec<String> {
+    if confinement.container.is_some() {
+        return Vec::new();
+    }
     let values = spec.filled_variables().into_iter();
     let values = values.chain(spec.parameters.iter().cloned());
     let words = spec.filled_command().into_iter();
@@ -34,11 +38,13 @@ pub(crate) fn paths_of(spec: &ExperimentSpec, has_own_tmp: bool) -> Vec<String> 
     // The user knows that mounts and an absolute checkpoint directory are on the node.
     let mounts = spec.sandbox.mounts.iter().map(|mount| mount.path.as_str());
     let others = [&spec.policy.checkpoint_directory, types::WORKSPACE_PATH];
-    let private = TEMPORARY.into_iter().filter(|_| has_own_tmp);
+    let private = TEMPORARY.into_iter().filter(|_| confinement.is_apart);
     let excluded = Vec::from_iter(mounts.chain(others).chain(private));
 
     let mut seen = BTreeSet::new();
-    given
+    // For a job that shares it with the node, `/var/tmp` is also `..`.
+    std::iter::once("/var/tmp".to_owned())
+        .chain(given)
         .chain(spec.absolute_paths.iter().cloned())
         .filter(|path| !excluded.iter().any(|place| super::is_within(path, place)))
         .filter(|path| seen.insert(path.clone()))
@@ -60,7 +66,7 @@ pub(super) struct Search {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Root {
     path: PathBuf,
-    /// Other programs are likely to write there, so only models and tables count.
+    /// Other programs are likely to write there, so only models, tables and plots count.
     is_shared: bool,
 }
 
@@ -138,7 +144,7 @@ impl Search {
             let (name, inside) = (below(above), below(&path));
             let is_result = match root.is_shared {
                 true => {
-                    (is_surely_model(name) || is_surely_result(name))
+                    (is_surely_model(name) || is_surely_result(name) || is_figure(name))
                         && !is_scratch(inside.trim_start_matches('/'))
                 }
                 false => ![".lock", ".pid"].iter().any(|end| name.ends_with(end)),

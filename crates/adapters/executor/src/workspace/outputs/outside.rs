@@ -14,10 +14,12 @@ use std::time::SystemTime;
 use formats::weights::integrity::{is_of_pytorch, is_serialized};
 
 use self::names::{
-    directory_of, is_figure, is_saved_among_downloads, is_state, is_table, is_trained_model,
-    is_worth_naming, may_be_own_model,
+    directory_of, is_saved_among_downloads, is_state, is_table, is_trained_model, is_worth_naming,
+    may_be_own_model,
 };
-pub(super) use self::names::{has_result_word, is_named_like_result, is_surely_result, may_be_own};
+pub(super) use self::names::{
+    has_result_word, is_figure, is_named_like_result, is_surely_result, may_be_own,
+};
 pub(crate) use self::names::{is_scratch, is_surely_model};
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
@@ -185,6 +187,22 @@ impl Selection {
             _ => "in /tmp or .., which are deleted",
         };
         self.name_outside(&others, place, BELOW_START);
+    }
+
+    /// Names what the job wrote above a working tree that is not mounted. There, `..` is the attempt's own directory.
+    pub(super) fn name_files_above(&mut self, attempt: &Path) {
+        let mut files = Vec::new();
+        for entry in attempt.read_dir().into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if entry.path().is_file() {
+                let is_result = is_surely_model(&name) || is_named_like_result(&name);
+                files.extend(is_result.then(|| format!("../{name}")));
+            } else if !AttemptDirectory::is_own_directory(&name) {
+                let found = files_in(attempt, &name, |_| true).into_iter();
+                files.extend(found.map(|(path, _)| format!("../{name}/{path}")));
+            }
+        }
+        self.name_outside(&files, "in .., which is deleted", BELOW_START);
     }
 
     /// Keeps, or else names, the files below `added` that the job has written since `start`.

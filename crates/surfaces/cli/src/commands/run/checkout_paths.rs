@@ -108,8 +108,7 @@ pub(super) fn redirect(
 ) -> Lacking {
     let start = code.root.join(&code.working_directory);
     let (shared, provided) = declared_paths(request);
-    request.omitted_names = named.omitted;
-    request.absolute_paths = named.absolute;
+    named.add_hints_to(request);
     let mut checkout = Checkout {
         code,
         names: names_of(&code.root, &code.working_directory),

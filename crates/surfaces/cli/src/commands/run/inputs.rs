@@ -77,9 +77,16 @@ pub(super) struct Named {
     pub(super) output_directories: BTreeSet<PathBuf>,
     pub(super) imported: BTreeSet<String>,
     /// For [`SubmitRequest::omitted_names`].
-    pub(super) omitted: Vec<String>,
+    omitted: Vec<String>,
     /// For [`SubmitRequest::absolute_paths`].
-    pub(super) absolute: Vec<String>,
+    absolute: Vec<String>,
+}
+
+impl Named {
+    pub(super) fn add_hints_to(&self, request: &mut SubmitRequest) {
+        request.omitted_names.clone_from(&self.omitted);
+        request.absolute_paths.clone_from(&self.absolute);
+    }
 }
 
 struct Scan<'a> {

@@ -113,7 +113,7 @@ pub(super) fn is_state(path: &str) -> bool {
         || words.any(|word| WORDS.split(' ').any(|known| known == word))
 }
 
-pub(super) fn is_figure(path: &str) -> bool {
+pub(in crate::workspace::outputs) fn is_figure(path: &str) -> bool {
     [".png", ".pdf"].iter().any(|ending| path.ends_with(ending))
 }
 
