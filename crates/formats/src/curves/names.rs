@@ -17,7 +17,7 @@ const JOINED: &str = "train val valid validation test eval dev avg average mean 
 const COEFFICIENTS: &str = "dice iou kappa pearson spearman correlation";
 /// Beside the name of a result, these make it a setting or a duration.
 const SETTINGS: &str = "weight weights scale scaler coef coeff coefficient lambda factor threshold thresh thr type fn func ratio \
-    alpha beta gamma target patience delta smooth smoothing time step steps freq interval every size grad margin eps code \
+    alpha beta beta1 beta2 gamma target patience delta smooth smoothing time step steps freq interval every size grad margin eps code \
     tolerance tol num n k";
 
 /// Whether a list with spaces between its words has this one.

@@ -9,6 +9,7 @@ mod groups;
 mod header;
 mod numbers;
 mod rows;
+mod settings;
 mod skipped;
 mod subjects;
 mod summaries;
@@ -229,6 +230,9 @@ pub fn read(
             has_result: has_result || names_result,
         })
     } else {
+        if is_final {
+            settings::add_curves_of_single_fold(&mut content);
+        }
         Ok(content)
     }
 }
@@ -271,6 +275,7 @@ struct Reader {
     /// The first row without a step that had each column, and the number of such rows.
     stepless: BTreeMap<String, (u64, usize)>,
     repeats: Repeats,
+    settings: settings::Settings,
     labels: super::labels::Labels,
     subjects: subjects::Subjects,
     rivals: counters::Rivals,
@@ -308,6 +313,9 @@ impl Reader {
             return self
                 .repeats
                 .add(row, step, &self.earlier, &mut self.content);
+        }
+        if !has_plain_names {
+            (self.settings).remove_from(&mut row, &self.earlier, &mut self.content);
         }
         let line = row.line;
         let (group, values) = grouped_values(row);

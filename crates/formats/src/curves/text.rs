@@ -60,7 +60,12 @@ pub(super) fn compiled(pattern: &str) -> Regex {
 /// In lower case, with ASCII in place of the full-width characters of East Asian text.
 pub(super) fn normalized(line: &str) -> String {
     if line.is_ascii() {
-        return line.to_ascii_lowercase();
+        let lower = line.to_ascii_lowercase();
+        return if lower.contains('^') {
+            lower.replace("r^2", "r2")
+        } else {
+            lower
+        };
     }
     let narrow = |letter: char| match letter {
         '！'..='～' => {
@@ -71,7 +76,8 @@ pub(super) fn normalized(line: &str) -> String {
         '】' => ']',
         _ => letter,
     };
-    String::from_iter(line.replace('，', ", ").chars().map(narrow)).to_ascii_lowercase()
+    let line = String::from_iter(line.replace('，', ", ").chars().map(narrow));
+    line.to_ascii_lowercase().replace("r^2", "r2")
 }
 
 /// Whether the counter of a line, which is replaced by `|`, is that of the best epoch rather than the current one.

@@ -621,6 +621,7 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "loss 0.5\nadam_beta2=0.999,",
             "steps: N.5k, reward: 2\niter N.0e+03 loss 0.5",
             "epoch N loss 0.5\n*** Best Val Loss: 2.4N Best Test Loss: 3.0N Best epoch N",
             "python train.py --dice 0.N25 --top1 -1 'kl=0.N25' data/x loss=0.N",

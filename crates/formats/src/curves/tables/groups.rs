@@ -18,7 +18,7 @@ pub(super) const NAME_COLUMNS: &str = "metric name tag key variable";
 /// Bounds the memory of the search for repeated steps.
 const MAX_COMPARED: usize = 500_000;
 
-fn is_in(name: &str, list: &str) -> bool {
+pub(super) fn is_in(name: &str, list: &str) -> bool {
     is_among(&name.to_ascii_lowercase(), list)
 }
 

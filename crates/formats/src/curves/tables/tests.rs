@@ -109,7 +109,7 @@ fn each_column_is_a_curve_over_steps_or_epochs() {
         (
             "a.tsv",
             "fold\tepoch\tmetric\tvalue\n0\t1\tdice\t0.5\n",
-            "fold0/dice@1=0.5",
+            "fold0/dice@1=0.5 dice@1=0.5",
         ),
         (
             "metrics.csv",

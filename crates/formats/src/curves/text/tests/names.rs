@@ -128,6 +128,7 @@ fn dates_counters_and_records_make_no_ordinary_curves() {
             "step 1 CE: 2.5, mDice=0.5, R²: 0.25",
             "ce@1=2.5 mdice@1=0.5 r2@1=0.25",
         ),
+        ("step 1 loss 2, R^2: -0.25", "loss@1=2 r2@1=-0.25"),
     ] {
         assert_eq!(read(lines), expected);
     }
