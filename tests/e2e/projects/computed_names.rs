@@ -143,6 +143,22 @@ fn two_names_of_one_temporary_file_in_the_command_get_a_warning() {
 }
 
 #[test]
+fn a_name_in_the_temporary_directory_and_above_the_checkout_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (line, is_warned) in [
+        ("join(tempfile.gettempdir(), 'results', 'a')", true),
+        ("Path(gettempdir()) / \"results\"", true),
+        ("f'{os.environ[\"TMPDIR\"]}/results'", true),
+        ("join(tempfile.gettempdir(), 'other')", false),
+    ] {
+        let root = checkout(&lab, &[("t.py", line)]);
+        let said = ran(&node, &root, "true t.py ../results", &[]).said;
+        assert_eq!(said.contains("the same path"), is_warned, "{line}: {said}");
+    }
+}
+
+#[test]
 fn variables_are_named_however_the_code_that_reads_them_is_reached() {
     let lab = Lab::new();
     let node = lab.one();

@@ -1,4 +1,4 @@
-//! Results that a job leaves at absolute paths of its node are named.
+//! Results that a job leaves outside its working tree are kept or named.
 
 use std::fs;
 use std::path::Path;
@@ -33,14 +33,31 @@ fn a_result_at_a_computed_absolute_path_is_named() {
         ("b = '@'\np = b + '/scans/1.nii'", "", "/scans/1.nii"),
         ("p = os.environ['B'] + '/x/w'", "--env B=@ ", "/x/w"),
         ("p = open('c.yaml').read()[3:] + '/w'", "", "/w"),
+        ("p = open('out.txt').read() + '/w'", "", "/w"),
+        ("p = open('.env').read()[2:] + '/w'", "", "/w"),
+        (
+            "import sys; p = open(sys.argv[1][1:]).read() + '/w'",
+            "",
+            "/w",
+        ),
+        ("b = '@'; p = b + '/mamba/w.pt'", "", "/mamba/w.pt"),
     ] {
         let (_scratch, place) = &scratch();
         fs::create_dir(format!("{place}/scans")).unwrap();
         fs::write(format!("{place}/scans/1.nii"), "old").unwrap();
         fs::write(format!("{place}/scans/earlier.pt"), "old").unwrap();
         let code = format!("import os\n{code}\n{save}").replace('@', place);
-        let root = checkout(&lab, &[("t.py", &code), ("c.yaml", &format!("b: {place}"))]);
-        let line = format!("{options}python3 t.py").replace('@', place);
+        let (yaml, dotenv) = (format!("b: {place}"), format!("B={place}"));
+        let files = [
+            ("t.py", &code),
+            ("c.yaml", &yaml),
+            (".env", &dotenv),
+            ("out.txt", place),
+            ("args", place),
+        ];
+        let root = checkout(&lab, &files.map(|(name, text)| (name, text.as_str())));
+        let arguments = if code.contains("argv") { " @args" } else { "" };
+        let line = format!("{}python3 t.py{arguments}", options.replace('@', place));
         let shown = listing(&node, &root, &line);
         let expected = format!("  {place}{written} (");
         assert!(shown.contains(&expected), "{code}: {shown}");
@@ -106,4 +123,52 @@ fn a_job_without_its_own_tmp_has_its_results_in_tmp_and_above_the_checkout_named
         let shown = listing(&node, &root, "sh quiet.sh");
         assert!(!shown.contains("not kept"), "{shown}");
     }
+}
+
+#[test]
+fn scratch_files_do_not_push_a_result_out_of_the_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let long = "a".repeat(190);
+    let script = format!(
+        "cd $TMPDIR; mkdir -p extracted/{long} processed submission tmpx7k2m9qa; echo 1 > extracted/{long}/a.arrow
+for i in $(seq 40); do echo 1 > extracted/image_$i.jpg; done
+for f in processed/data.arrow submission/test.csv tmpx7k2m9qa/model.pt extracted/z_scores.csv; do echo 1 > $f; done"
+    );
+    let shown = listing(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh");
+    for name in ["data.arrow", "test.csv", "model.pt", "z_scores.csv"] {
+        assert!(shown.contains(name), "{shown}");
+    }
+}
+
+#[test]
+fn models_outside_the_working_tree_are_named_if_the_outputs_are_narrowed() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        "for f in a.txt own.pt $TMPDIR/b.txt $TMPDIR/above.pt ~/home.pt; do echo 1 > $f; done";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    let shown = listing(&node, &root, "--output a.txt sh t.sh");
+    let named = ["above.pt", "home.pt", "own.pt", "b.txt"].map(|name| shown.contains(name));
+    assert_eq!(named, [true, true, false, false], "{shown}");
+    let shown = listing(&node, &root, "--no-outputs sh t.sh");
+    assert!(!shown.contains("not kept"), "{shown}");
+}
+
+#[test]
+fn a_model_in_tmp_is_kept_with_the_files_of_its_name_and_found_by_its_path() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let kept = ["net.pt", "net.opt", "torch_run/m.pt", "triton_ft/m.pt"];
+    let script = format!(
+        "cd $TMPDIR; mkdir torch_run triton_ft torchinductor_a; for f in {} torchinductor_a/m.pt; do echo $f > $f; done",
+        kept.join(" ")
+    );
+    let job = ran(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh", &[]);
+    for name in kept {
+        let got = node.muster(&["get", &job.id, &format!("/tmp/{name}"), "--to", "-"]);
+        assert_eq!(got.success().trim(), name);
+    }
+    let list = node.muster(&["get", &job.id, "--list"]).success();
+    assert!(!list.contains("@tmp/torchinductor"), "{list}");
 }

@@ -171,8 +171,12 @@ pub(crate) fn find_with(
     {
         selection.add_among_data(elsewhere.added, plan.written, takes_all);
     }
-    if !takes_all && elsewhere.is_some() {
+    if let Some(elsewhere) = elsewhere.as_ref().filter(|_| !takes_all) {
         selection.name_unselected_targets();
+        if elsewhere.has_ended && !outputs.paths.is_empty() {
+            selection.name_unselectable_models(elsewhere.temporary, plan);
+            selection.name_files_on_node(work, plan, elsewhere);
+        }
     }
     if let Some(elsewhere) = elsewhere.filter(|_| takes_all) {
         let known_notes = selection.left_out.len();
@@ -218,6 +222,24 @@ struct Selection {
 }
 
 impl Selection {
+    /// Names the models in the temporary directories. `--output` cannot select them, so leaving them out is not the user's choice.
+    fn name_unselectable_models(&mut self, temporary: &Path, plan: &WorkspacePlan) {
+        let mut all = Self::default();
+        all.add_beside_checkout(temporary, plan);
+        for (prefix, below) in TEMPORARY_PLACES {
+            all.add_temporary(temporary, below, prefix, plan);
+        }
+        let models = all
+            .candidates
+            .into_keys()
+            .filter(|path| is_surely_model(path));
+        self.name_outside(
+            &Vec::from_iter(models),
+            "outside the working tree, and deleted",
+            "save them below the working directory, or leave out --output",
+        );
+    }
+
     /// Names the results in the node's own directories: at absolute paths, above the working tree, and in a real home.
     fn name_files_on_node(&mut self, work: &Path, plan: &WorkspacePlan, elsewhere: &Elsewhere<'_>) {
         let (Some(start), Ok(tree)) = (plan.written, work.metadata()) else {

@@ -129,6 +129,10 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
 
 /// The name among the outputs of a path that may lead above the job's start directory.
 pub(super) async fn output_name(id: &str, path: &str, session: &Session) -> Result<String, Error> {
+    let temporary = ["/tmp/", "/var/tmp/"].map(|place| path.strip_prefix(place));
+    if let Some(inside) = temporary.into_iter().flatten().next() {
+        return Ok(format!("@tmp/{inside}"));
+    }
     if !path.starts_with("../") {
         return Ok(path.to_owned());
     }

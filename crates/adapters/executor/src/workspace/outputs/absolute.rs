@@ -13,7 +13,9 @@ use formats::absolute_path::starts_in;
 use types::ExperimentSpec;
 
 use super::new_files;
-use super::outside::{is_figure, is_scratch, is_surely_model, is_surely_result, may_be_own};
+use super::outside::{
+    is_figure, is_scratch, is_surely_model, is_surely_result, may_be_own, may_be_own_model,
+};
 use crate::sandbox::protection::Confinement;
 
 const MAX_PATHS: usize = 64;
@@ -150,7 +152,10 @@ impl Search {
                 false => ![".lock", ".pid"].iter().any(|end| name.ends_with(end)),
             };
             let has_content = || Path::new(file).metadata().is_ok_and(|one| one.len() > 0);
-            is_result && may_be_own(name) && self.is_new(Path::new(file)) && has_content()
+            is_result
+                && (may_be_own(name) || may_be_own_model(name))
+                && self.is_new(Path::new(file))
+                && has_content()
         });
         files
     }

@@ -3,6 +3,7 @@
 //! `/tmp`, which is also `..`, and a temporary home are deleted with the attempt. Models there are kept, with the files beside
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
+mod listing;
 mod names;
 
 use std::collections::BTreeSet;
@@ -13,12 +14,13 @@ use std::time::SystemTime;
 
 use formats::weights::integrity::{is_of_pytorch, is_serialized};
 
+pub(super) use self::listing::listed;
 use self::names::{
     directory_of, is_saved_among_downloads, is_state, is_table, is_trained_model, is_worth_naming,
-    may_be_own_model,
 };
 pub(super) use self::names::{
     has_result_word, is_figure, is_named_like_result, is_surely_result, may_be_own,
+    may_be_own_model,
 };
 pub(crate) use self::names::{is_scratch, is_surely_model};
 use super::walk::{Found, Seen, Walk};
@@ -50,8 +52,6 @@ const RESULT_DIRECTORIES: [&str; 7] = [
     "checkpoints",
     "runs",
 ];
-/// For the paths in one line about what is not kept, so that its remedy is not cut off.
-const MAX_NAME_BYTES: usize = 200;
 /// Package managers and data set libraries nest their files more deeply.
 const MAX_OWN_CACHE_DEPTH: usize = 3;
 /// Files whose format is told from their content. More are an unpacked data set.
@@ -164,6 +164,9 @@ impl Selection {
             .map(|path| directory_of(path))
             .filter(|directory| !directory.is_empty())
             .collect();
+        // At the top there is no directory to keep, but `model.opt` belongs to `model.pt`.
+        let stem_of = |path: &str| path.split('.').next().unwrap_or_default().to_owned();
+        let stems = BTreeSet::from_iter(models.iter().map(|path| stem_of(path)));
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
         let mut has_model_format = content_test((temporary, below), is_serialized);
         others.retain(|path| is_worth_naming(path) || may_be_own(path) && has_model_format(path));
@@ -173,6 +176,7 @@ impl Selection {
                 .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
             if models.contains(&path)
                 || is_among_results
+                || !path.contains('/') && stems.contains(&stem_of(&path))
                 || path
                     .match_indices('/')
                     .any(|(end, _)| beside.contains(&path[..end]))
@@ -325,19 +329,6 @@ impl Selection {
             self.leave_out(&format!("{names} ({place}): {remedy}"));
         }
     }
-}
-
-/// The first paths in order, and the number of the others.
-pub(super) fn listed(paths: &[String]) -> Option<String> {
-    let mut rest = BTreeSet::from_iter(paths).into_iter().peekable();
-    let mut first = rest.next()?.clone();
-    while let Some(next) = rest.next_if(|next| first.len() + next.len() < MAX_NAME_BYTES) {
-        first.extend([", ", next.as_str()]);
-    }
-    Some(match rest.count() {
-        0 => first,
-        count => format!("{first} and {count} more"),
-    })
 }
 
 #[cfg(test)]

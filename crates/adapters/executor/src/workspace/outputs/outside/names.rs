@@ -31,11 +31,18 @@ const MODEL_ENDINGS: [&str; 21] = [
 /// In a directory from `tempfile`, a file with one of these extensions or none is scratch data, unless its content is serialized.
 const SCRATCH_EXTENSIONS: [&str; 9] = ["", "lock", "pid", "tmp", "log", "sh", "py", "so", "o"];
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
-const SCRATCH: [&str; 12] = [
+const SCRATCH: [&str; 19] = [
     ".",
     "tmp",
-    "torch",
-    "triton",
+    "torch/",
+    "torchinductor",
+    "torchelastic",
+    "torch_extensions",
+    "torch_compile",
+    "torch-shm",
+    "triton/",
+    "triton_cache",
+    "triton-cache",
     "pip-",
     "uv-",
     "pymp-",
@@ -158,7 +165,7 @@ pub(super) fn is_trained_model(path: &str) -> bool {
     may_be_own_model(path) && words.any(|word| TRAINED_WORDS.contains(&word))
 }
 
-pub(super) fn may_be_own_model(path: &str) -> bool {
+pub(in crate::workspace::outputs) fn may_be_own_model(path: &str) -> bool {
     is_surely_model(path) && !is_download(path)
 }
 
@@ -180,6 +187,7 @@ fn is_download(path: &str) -> bool {
         "notop.",
         "tfhub",
         "site-packages/",
+        "/joblib/",
         ".muster",
     ]
     .iter()
@@ -187,7 +195,8 @@ fn is_download(path: &str) -> bool {
 }
 
 pub(crate) fn is_scratch(path: &str) -> bool {
-    SCRATCH.iter().any(|start| path.starts_with(start))
+    let directory = format!("{path}/");
+    SCRATCH.iter().any(|start| directory.starts_with(start))
         || path.replace("/.hydra/", "/").contains("/.")
         || path.ends_with(".cache")
         || path.ends_with("/cache.db")

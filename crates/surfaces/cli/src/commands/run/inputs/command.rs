@@ -71,6 +71,7 @@ impl Scan<'_> {
                     &start,
                     &Vec::from_iter(text.lines().take(MAX_FILES)).join(" "),
                 );
+                self.texts.insert(file);
             }
             // Hydra's `data=big` chooses the file `data/big.yaml`.
             if let Some((group, name)) = word.trim_start_matches('+').split_once('=') {

@@ -90,6 +90,22 @@ fn inputs_in(home: &Path, text: &str) -> Vec<String> {
     inputs
 }
 
+/// The names that the code joins to its temporary directory, as words such as `/tmp/results`.
+fn temporary_paths(text: &str) -> String {
+    let rests = ["gettempdir()", "TMPDIR"]
+        .into_iter()
+        .flat_map(|name| text.split(name).skip(1));
+    String::from_iter(rests.filter_map(|rest| {
+        let rest = rest.trim_start_matches(['"', '\'', ']', ')', '}', ' ']);
+        let joined = rest.strip_prefix(['/', ',', '+'])?;
+        let name = joined.trim_start_matches([' ', '"', '\'', '/']);
+        Some(format!(
+            " /tmp/{}",
+            name.split(['"', '\'', ' ', '\n']).next()?
+        ))
+    }))
+}
+
 impl Scan<'_> {
     /// A job's `/tmp`, `/var/tmp` and the directory above its checkout are one directory.
     pub(super) fn alias_warning(&self, command: &[String]) -> Option<String> {
@@ -97,6 +113,7 @@ impl Scan<'_> {
         let mut places = BTreeMap::<String, BTreeSet<String>>::new();
         let texts = self.files.iter().map(|file| source_of(file).1);
         for text in texts.chain([command.join(" ")]) {
+            let text = format!("{text} {}", temporary_paths(&text));
             for word in
                 text.split(|letter: char| letter.is_whitespace() || "\"'=>;".contains(letter))
             {

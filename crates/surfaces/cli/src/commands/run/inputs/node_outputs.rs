@@ -1,6 +1,7 @@
 //! Results that the code writes to an absolute path, such as `/scratch`. They stay on the node.
 
 use std::collections::BTreeSet;
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
@@ -10,10 +11,12 @@ use super::absolute::expanded;
 use super::lines::{context_of, has_output_word, is_loaded};
 use super::source::{extension, source_of};
 use super::temporary::leading_path;
-use super::{MAX_NAMED, Scan};
+use super::{MAX_FILES, MAX_JSON_BYTES, MAX_NAMED, Scan};
 
 /// The paths are part of the experiment, which every replica keeps in memory.
 const MAX_PATH_BYTES: usize = 1 << 10;
+/// A text with more is a list of samples, whose names may identify people.
+const MAX_PATHS_IN_TEXT: usize = 8;
 /// They hold no results, or the node searches them.
 const OTHER_PLACES: &str = "/bin /dev /etc /lib /proc /run /sbin /sys /tmp /usr /var/tmp";
 /// They mark an output that is no result.
@@ -67,12 +70,26 @@ fn is_writable(path: &Path) -> bool {
 impl Scan<'_> {
     /// The fixed starts of the absolute paths in the code and its settings. Those most likely to be real come first.
     pub(super) fn absolute_paths(&self) -> Vec<String> {
-        let mut paths = BTreeSet::new();
-        for file in &self.files {
+        let paths_in = |file: &PathBuf| {
             let text = source_of(file).1;
             let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
-            paths.extend(starts_in(&Vec::from_iter(lines).join("\n")));
-        }
+            BTreeSet::from_iter(starts_in(&Vec::from_iter(lines).join("\n")))
+        };
+        let mut paths = BTreeSet::from_iter(self.files.iter().flat_map(paths_in));
+
+        // Any small file that the code may read can be a setting.
+        let named = self.texts.iter().chain(&self.read).chain(&self.written);
+        let is_small = |file: &&PathBuf| {
+            let is_small = |file: Metadata| file.is_file() && file.len() <= MAX_JSON_BYTES;
+            file.metadata().is_ok_and(is_small) && self.is_submitted(file)
+        };
+        let of_texts = named.filter(is_small).take(MAX_FILES).map(paths_in);
+        paths.extend(
+            of_texts
+                .filter(|found| found.len() <= MAX_PATHS_IN_TEXT)
+                .flatten(),
+        );
+
         // Text such as `/model.pt` or `/train_{epoch}` is appended to another path.
         paths.retain(|path| path[1..].contains('/') || !path.contains(['.', ' ']));
 
