@@ -747,3 +747,24 @@ echo '- lr=0.5' > 0/.hydra/overrides.yaml; echo 'epoch 1 acc 0.25' > 0/t.log";
     let list: ExperimentList = node.ask(&["ls", "--all", "--where", &filter]);
     assert_eq!(list.experiments.len(), 1);
 }
+
+#[test]
+fn the_long_lines_of_rich_keep_the_names_of_their_results() {
+    let Ok(clients) = std::env::var("E2E_CLIENTS") else {
+        return crate::harness::skip::say_skipped(
+            "E2E_CLIENTS names no virtual environment with rich",
+        );
+    };
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import logging, os, rich.logging
+logging.basicConfig(level='INFO', format='%(message)s', handlers=[rich.logging.RichHandler(show_path=False)])
+for e in 1, 2:
+    rich.print(f'Epoch {e}/3 - elapsed 00:12:31 - train accuracy: 0.512345 - lr: 0.000300 - val loss: {e}.5')
+    logging.info(f'Epoch {e} | ' + 'elapsed 00:12:31 | ' * 8 + f'val dice: 0.{e} | val iou: 0.{e}5')
+assert 'COLUMNS' not in os.environ";
+    let id = node.submit(&["--", &format!("{clients}/bin/python"), "-c", script]);
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+    assert_eq!(points(&node, &[&id, "val_loss"]), "1=1.5 2=2.5");
+    assert_eq!(points(&node, &[&id, "val_iou"]), "1=0.15 2=0.25");
+}

@@ -408,6 +408,8 @@ pub(super) fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
     // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
     is_setting(word) && !is_unit && !may_be_measured(word)
         || parts(word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
+        || word.ends_with("/s")
+        || word.ends_with("/sec")
         || word == "norm" && before.contains("grad")
         || word == "rate" && is_rate_of_setting(before)
         || word == "to"
@@ -621,6 +623,7 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "Epoch: [0]  [N/5]  img/s: 2N.504304  loss: 1.8023",
             "loss 0.5\nadam_beta2=0.999,",
             "steps: N.5k, reward: 2\niter N.0e+03 loss 0.5",
             "epoch N loss 0.5\n*** Best Val Loss: 2.4N Best Test Loss: 3.0N Best epoch N",

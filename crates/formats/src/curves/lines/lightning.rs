@@ -14,11 +14,11 @@ const MAX_NAMES: usize = 64;
 static BAR: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"^(Epoch [0-9]+: [^\[]*\[[^,\]]*, [^,\]]*)([^\]]*)(\].*)"));
 
-/// The same bar drawn by Rich, which wraps the values within their column.
+/// The same bar drawn by Rich, which wraps the times and the values within their columns.
 static RICH_BAR: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"^(Epoch [0-9]+/-?[0-9]+ +[━╸╺][^•]*• [0-9:-]+ +[0-9.]+it/s)(.*)"));
-/// That column starts further right than this.
-const MIN_RICH_INDENT: usize = 30;
+    LazyLock::new(|| compiled(r"^(Epoch [0-9]+/-?[0-9]+ +[━╸╺][^a-z]*it/s)(.*)"));
+/// Those columns start further right than this.
+const MIN_RICH_INDENT: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Lightning {
@@ -87,6 +87,16 @@ mod tests {
         assert!(matches!(&points[..], [(only, _)] if only.tag == "dice"));
         assert_eq!(metrics.shown_by_lightning(), ["train/loss", "val/acc"]);
         assert_eq!(metrics.take_warnings(), [""; 0]);
+    }
+
+    #[test]
+    fn a_bar_of_rich_whose_times_are_wrapped_gives_no_points() {
+        let indent = " ".repeat(25);
+        let mut metrics = read(&format!(
+            "Epoch 1/1  ━━━ 1000/1000 0:00:02 •   457.15it/s loss: 0.000 acc:\n{indent}0:00:00      0.900 dice:\n{indent}             0.800\n"
+        ));
+        assert!(metrics.take(u64::MAX).is_empty());
+        assert_eq!(metrics.shown_by_lightning(), ["acc", "dice", "loss"]);
     }
 
     #[test]

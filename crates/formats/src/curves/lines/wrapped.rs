@@ -1,4 +1,4 @@
-//! Joins the rows of a message that Rich's log handler has wrapped. Without a terminal it wraps at 80 columns.
+//! Joins the rows of a message that Rich's log handler has wrapped.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,8 @@ use crate::curves::text::compiled;
 
 /// Rich writes all rows at once.
 const ROW_TIMEOUT_MS: u64 = 500;
-const DEFAULT_COLUMNS: usize = 80;
+/// Rich's own width without a terminal, and the one that a job's `sitecustomize.py` gives it.
+const DEFAULT_COLUMNS: [usize; 2] = [80, 200];
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 /// The columns of the time, which is blank if it repeats, and of the level.
@@ -34,7 +35,7 @@ impl Message {
         let text = without_escapes(line.text);
         let indent = START.find(&text)?.end();
         let rest = &text[indent..];
-        let is_padded = || text.chars().count() == DEFAULT_COLUMNS && rest.ends_with(' ');
+        let is_padded = || DEFAULT_COLUMNS.contains(&text.chars().count()) && rest.ends_with(' ');
         let end = SOURCE.find(rest).map(|source| source.start());
         let cell = &rest[..end.or_else(|| is_padded().then_some(rest.len()))?];
         Some(Self {

@@ -30,31 +30,52 @@ def _step_aside():
     spec.loader.exec_module(module)
 
 
-class _ClearmlText:
+def _print_clearml_text(module: object) -> None:
     """Has ClearML print the text that it would only send. A job's log is its console, where secrets are masked."""
+    send = getattr(getattr(module, "Logger", None), "report_text", None)
+
+    def report_text(self, msg, level=20, print_console=True, *args, **kwargs):
+        from os import environ
+
+        is_own = getattr(getattr(self, "_task", None), "id", None) == environ.get("MUSTER_EXPERIMENT_ID")
+        return send(self, msg, level, print_console or is_own, *args, **kwargs)
+
+    if send is not None:
+        module.Logger.report_text = report_text
+
+
+def _widen_rich(module: object) -> None:
+    """Without a terminal, Rich wraps lines at 80 columns, which can separate `val` from `loss: 0.5`.
+
+    Only Rich sees this `COLUMNS`, because a program may use that variable for something else.
+    """
+    import os
+    from collections import ChainMap
+
+    console = getattr(module, "Console", None)
+    if hasattr(console, "_environ") and not any(map(os.isatty, (0, 1, 2))):
+        console._environ = ChainMap(os.environ, {"COLUMNS": "200"})
+
+
+class _Patches:
+    """Changes some modules after they are imported."""
+
+    by_module = {"clearml.logger": _print_clearml_text, "rich.console": _widen_rich}
 
     def find_spec(self, name, path, target=None):
-        if name != "clearml.logger":
+        patch = self.by_module.get(name)
+        if patch is None:
             return None
         from importlib.machinery import PathFinder
 
         spec = PathFinder.find_spec(name, path)
-        if spec is None or spec.loader is None:
-            return None
+        if not hasattr(getattr(spec, "loader", None), "path"):
+            return None  # The loader of an archive is shared by all its modules.
         execute = spec.loader.exec_module
 
         def exec_module(module):
             execute(module)
-            send = getattr(getattr(module, "Logger", None), "report_text", None)
-
-            def report_text(self, msg, level=20, print_console=True, *args, **kwargs):
-                from os import environ
-
-                is_own = getattr(getattr(self, "_task", None), "id", None) == environ.get("MUSTER_EXPERIMENT_ID")
-                return send(self, msg, level, print_console or is_own, *args, **kwargs)
-
-            if send is not None:
-                module.Logger.report_text = report_text
+            patch(module)
 
         spec.loader.exec_module = exec_module
         return spec
@@ -80,6 +101,6 @@ def _write_whole_lines():
 
 
 _write_whole_lines()
-sys.meta_path.insert(0, _ClearmlText())
+sys.meta_path.insert(0, _Patches())
 sys.meta_path.append(_MissingModules())
 _step_aside()
