@@ -172,3 +172,13 @@ fn a_model_in_tmp_is_kept_with_the_files_of_its_name_and_found_by_its_path() {
     let list = node.muster(&["get", &job.id, "--list"]).success();
     assert!(!list.contains("@tmp/torchinductor"), "{list}");
 }
+
+#[test]
+fn the_logs_beside_a_directory_of_checkpoints_are_kept() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p $TMPDIR/run/0/checkpoints; cd $TMPDIR/run/0; echo 1 | tee hparams.yaml checkpoints/a.ckpt";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let list = node.muster(&["get", &job.id, "--list"]).success();
+    assert!(list.contains("@tmp/run/0/hparams.yaml"), "{list}");
+}

@@ -192,7 +192,9 @@ pub(crate) fn find_with(
         let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);
         let of_tree = std::mem::take(&mut selection.caches).into_iter();
         let of_tree = of_tree.map(|path| (work.join(&path), output_path(below, &path)));
-        for (cache, name) in of_tree.chain(of_home.map(|cache| (cache, "~/.cache".to_owned()))) {
+        for (cache, name) in
+            of_tree.chain(of_home.map(|cache| (cache, outside::HOME_CACHE.to_owned())))
+        {
             if let Some(start) = plan.written
                 && !is_within(&plan.checkpoint, &name)
                 && !is_within(&name, &plan.checkpoint)

@@ -56,6 +56,8 @@ const RESULT_DIRECTORIES: [&str; 7] = [
 const MAX_OWN_CACHE_DEPTH: usize = 3;
 /// Files whose format is told from their content. More are an unpacked data set.
 const MAX_OPENED: usize = 500;
+/// The jobs of one user on a node share it.
+pub(super) const HOME_CACHE: &str = "~/.cache";
 pub(super) const BELOW_START: &str = "save results below the working directory";
 
 /// Tests the first bytes of files below `at`, and fails all after [`MAX_OPENED`].
@@ -164,6 +166,10 @@ impl Selection {
             .map(|path| directory_of(path))
             .filter(|directory| !directory.is_empty())
             .collect();
+        // Lightning and YOLO write their settings and logs one level above the models.
+        let above = BTreeSet::from_iter(beside.iter().filter_map(|directory| {
+            (directory.strip_suffix("/checkpoints")).or(directory.strip_suffix("/weights"))
+        }));
         // At the top there is no directory to keep, but `model.opt` belongs to `model.pt`.
         let stem_of = |path: &str| path.split('.').next().unwrap_or_default().to_owned();
         let stems = BTreeSet::from_iter(models.iter().map(|path| stem_of(path)));
@@ -176,6 +182,7 @@ impl Selection {
                 .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
             if models.contains(&path)
                 || is_among_results
+                || above.contains(directory_of(&path))
                 || !path.contains('/') && stems.contains(&stem_of(&path))
                 || path
                     .match_indices('/')
@@ -317,9 +324,13 @@ impl Selection {
                 .map(|path| format!("{name}{path}")),
         );
         models.retain(|path| !self.candidates.contains_key(path));
+        let place = match name {
+            HOME_CACHE => "in a cache directory, written while it ran, by it or another job",
+            _ => "in a cache directory",
+        };
         self.name_outside(
             &models,
-            "in a cache directory",
+            place,
             "save results elsewhere below the working directory",
         );
     }

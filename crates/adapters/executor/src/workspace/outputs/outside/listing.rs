@@ -6,8 +6,8 @@ use super::names::{directory_of, has_result_word, is_surely_result, may_be_own, 
 
 /// For the paths in one line about what is not kept, so that its remedy is not cut off.
 const MAX_NAME_BYTES: usize = 300;
-/// Of the files in one directory that are not named like results.
-const MAX_OTHERS: usize = 5;
+/// More files in one directory are samples, and one stands for those that are not named like results.
+const MAX_SIBLINGS: usize = 16;
 
 /// Lower for a file that its user is more likely to miss.
 fn rank(path: &str) -> u8 {
@@ -46,7 +46,8 @@ pub(in crate::workspace::outputs) fn listed(paths: &[String]) -> Option<String> 
         *turn += 1;
         (*turn, *path)
     }));
-    ordered.retain(|(turn, path)| *turn <= MAX_OTHERS || rank(path) < 2);
+    let is_sample = |path: &str| rank(path) >= 2 && siblings[directory_of(path)] > MAX_SIBLINGS;
+    ordered.retain(|(turn, path)| *turn == 1 || !is_sample(path));
     ordered.sort_by_key(|(turn, _)| *turn);
 
     let (mut shown, mut bytes) = (Vec::new(), 0);
