@@ -346,6 +346,7 @@ fn other_untracked_files_with_credentials_get_a_warning() {
         (".env.example", "HUB_TOKEN=abc123", false),
         ("ca.pem", "-----BEGIN CERTIFICATE-----\nabc123", false),
         ("tokenizer.json", r#"{"pad_token":"abc123"}"#, false),
+        ("secrets.pyi", "def token_hex(nbytes: int) -> str", false),
         ("secrets.py", "API_KEY = os.environ['API_KEY']", false),
     ] {
         let root = checkout(&lab, &[(name, text)]);

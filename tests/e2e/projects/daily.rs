@@ -237,3 +237,23 @@ fn the_state_and_the_details_of_an_experiment_are_of_one_moment() {
         std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(watch))));
     }
 }
+
+#[test]
+fn muster_inside_a_job_looks_for_no_input_of_its_own() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = format!(
+        "XDG_RUNTIME_DIR=$PWD {} run -- python3 t.py 2>&1",
+        env!("CARGO_BIN_EXE_muster")
+    );
+    let files = [
+        ("outer.sh", &*script),
+        ("t.py", "import os"),
+        (".env", "A=1"),
+        (".gitignore", ".env"),
+    ];
+    let job = ran(&node, &checkout(&lab, &files), "sh outer.sh", &[]);
+    let shown = node.muster(&["show", &job.id]).success();
+    assert!(!shown.contains("looked for"), "{shown}");
+    assert!(!job.log.contains("warning"), "{}", job.log);
+}

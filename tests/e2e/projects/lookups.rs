@@ -229,3 +229,23 @@ fn a_directory_among_many_is_named() {
         "{page}"
     );
 }
+
+#[test]
+fn an_ignored_package_is_named_by_its_path_in_the_checkout() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("t.py", "import pkg.lib"),
+        ("code/pkg/__init__.py", ""),
+        ("code/pkg/lib/__init__.py", ""),
+        (".gitignore", "lib/"),
+    ];
+    let job = ran(
+        &node,
+        &checkout(&lab, &files),
+        "python3 t.py",
+        &[("PYTHONPATH", "code")],
+    );
+    let why = node.muster(&["why", &job.id]).success();
+    assert!(why.contains("code/pkg/lib is git-ignored"), "{why}");
+}

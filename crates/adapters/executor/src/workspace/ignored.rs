@@ -25,11 +25,21 @@ const MAX_WORDS: usize = 40;
 const MAX_IGNORE_BYTES: u64 = 256 << 10;
 
 /// A hint, if the end of `console` complains about a path that is absent and matches a `.gitignore` of the code.
-pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<String> {
+/// `search_path` is the job's `PYTHONPATH`.
+pub(crate) fn explain(
+    (work, below): (&Path, &str),
+    console: &[&str],
+    search_path: &str,
+) -> Option<String> {
     let lines = console.iter().rev().take(LINES);
-    let mut paths = lines
-        .flat_map(|line| named_paths(line))
-        .filter_map(|path| from_root(&path, work, below));
+    let mut paths = lines.flat_map(|line| {
+        let modules = module_paths(line, search_path).into_iter();
+        let modules = modules.filter_map(|path| from_root(&path, work, below));
+        // Python has found the package above the module.
+        let modules = modules.filter(|path| work.join(path).parent().is_some_and(Path::is_dir));
+        let files = named_paths(line).into_iter();
+        modules.chain(files.filter_map(|path| from_root(&path, work, below)))
+    });
     paths.find_map(|path| {
         let rule = ignoring_rule(work, &path).filter(|_| !work.join(&path).exists())?;
         // The option takes a path from the start directory.
@@ -91,15 +101,22 @@ pub(crate) fn redirected_error(work: &Path, start_ns: i128) -> Option<String> {
     ))
 }
 
+/// Where the module may be that a line reports as missing.
+fn module_paths(line: &str, search_path: &str) -> Vec<String> {
+    let Some((_, rest)) = line.split_once(MISSING_MODULE) else {
+        return Vec::new();
+    };
+    let path = rest
+        .split('\'')
+        .next()
+        .unwrap_or_default()
+        .replace('.', "/");
+    let bases = search_path.split(':').filter(|base| !base.is_empty());
+    let bases = ["."].into_iter().chain(bases).chain(["src"]);
+    Vec::from_iter(bases.flat_map(|base| [format!("{base}/{path}.py"), format!("{base}/{path}")]))
+}
+
 fn named_paths(line: &str) -> Vec<String> {
-    if let Some((_, module)) = line.split_once(MISSING_MODULE) {
-        let path = module
-            .split('\'')
-            .next()
-            .unwrap_or_default()
-            .replace('.', "/");
-        return vec![format!("{path}.py"), path];
-    }
     let lower = line.to_lowercase();
     if !MISSING.iter().any(|phrase| lower.contains(phrase)) {
         return Vec::new();
@@ -155,7 +172,8 @@ mod tests {
         let work = tempfile::tempdir().unwrap();
         std::fs::write(work.path().join(".gitignore"), "data/\n*.bin\nlocal.py\n").unwrap();
         std::fs::write(work.path().join("here.bin"), "").unwrap();
-        let explained = |line| explain((work.path(), "src"), &[line]).unwrap_or_default();
+        std::fs::create_dir(work.path().join("src")).unwrap();
+        let explained = |line| explain((work.path(), "src"), &[line], "").unwrap_or_default();
         for (line, path) in [
             (
                 "FileNotFoundError: [Errno 2] No such file or directory: '../data/a b.csv'",

@@ -99,9 +99,12 @@ impl Supervisor {
             .collect();
         let text = String::from_utf8_lossy(&bytes);
         let lines: Vec<&str> = text.lines().collect();
+        let mut variables = self.order.variables.iter();
+        let search_path = variables.rfind(|(name, _)| name == "PYTHONPATH");
         ignored::explain(
             (&self.directory.work(), &self.order.working_directory),
             &lines,
+            search_path.map_or("", |(_, path)| path),
         )
         .or_else(|| {
             let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);

@@ -73,7 +73,8 @@ pub(super) fn warning(
         Vec::from_iter(
             value
                 .split(':')
-                .filter(|entry| !entry.is_empty())
+                // Inside a job, muster has entries of its own.
+                .filter(|entry| !entry.is_empty() && !entry.contains("/.muster"))
                 .map(|entry| normalized(&start.join(entry))),
         )
     };

@@ -36,10 +36,14 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
 fn may_hold_credentials(name: &str) -> bool {
     const WORDS: &str =
         "env envrc netrc pypirc kaggle secret secrets credentials pem key rsa ecdsa ed25519";
-    const HARMLESS: &str = "example sample template dist pub py sh md";
+    const EXTENSIONS: &str = "env json yaml yml toml ini cfg conf txt pem key";
+    const HARMLESS: &str = "example sample template dist pub";
     let words = Vec::from_iter(name.split(['.', '_', '-']));
     let has = |list: &str| list.split(' ').any(|word| words.contains(&word));
-    (has(WORDS) || words.starts_with(&["service", "account"])) && !has(HARMLESS)
+    let is_of_settings = name.starts_with('.')
+        || (name.rsplit_once('.'))
+            .is_none_or(|(_, end)| EXTENSIONS.split(' ').any(|known| known == end));
+    (has(WORDS) || words.starts_with(&["service", "account"])) && is_of_settings && !has(HARMLESS)
 }
 
 /// The names of the credentials that have a value in `text`, which has lines or JSON of names and values.

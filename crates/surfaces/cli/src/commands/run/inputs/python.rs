@@ -115,7 +115,16 @@ impl Scan<'_> {
         };
         let files = [&self.start, &self.code.root].map(|directory| directory.join(".env"));
         let is_loaded = |file: &PathBuf| {
-            formats::text::read(file).is_ok_and(|text| has_loader || text.lines().any(is_needed))
+            // Inside a job, a failed lookup would be reported as a missing input.
+            let mut entries = file
+                .with_file_name("")
+                .read_dir()
+                .into_iter()
+                .flatten()
+                .flatten();
+            entries.any(|entry| entry.file_name() == ".env")
+                && formats::text::read(file)
+                    .is_ok_and(|text| has_loader || text.lines().any(is_needed))
         };
         let loaded = files.into_iter().find(is_loaded);
         self.read.extend(loaded);
