@@ -216,6 +216,18 @@ pub fn read(
         );
         content.note_fault("mixed", || fault);
     }
+    select_curves(content, path, format, names_result, earlier, is_final)
+}
+
+/// The curves of a table, if it is a log. `names_result`: one of its cells is the name of a result.
+fn select_curves(
+    mut content: Content,
+    path: &str,
+    format: Format,
+    names_result: bool,
+    earlier: &Earlier,
+    is_final: bool,
+) -> Result<Content, RepeatedSteps> {
     // In `loss.csv`, the columns may be named after the splits alone.
     let is_of_result = is_result(&stem_and_extension(path).0.to_ascii_lowercase());
     let mut names = content.names.iter().map(|name| name.to_ascii_lowercase());
