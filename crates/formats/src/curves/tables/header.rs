@@ -4,11 +4,19 @@ use std::collections::HashSet;
 
 use super::numbers::wrapped_number;
 use super::rows::{is_counter, is_missing};
-use crate::curves::names::is_result;
+use crate::curves::names::{is_among, is_result, parts};
 use crate::table;
 
 /// Lines of a title above a table in Markdown.
 const MAX_TITLE_LINES: usize = 10;
+
+/// Whether a column has only words of counters, as `Epoch #` and `n_iter` do and `epoch_time` does not.
+pub(super) fn is_like_counter(name: &str) -> bool {
+    const COUNTERS: &str = "epoch epochs ep iter iters iteration iterations update updates";
+    let name = name.to_ascii_lowercase();
+    let mut words = parts(&name).filter(|word| !is_among(word, "n no num idx current global"));
+    words.next().is_some_and(|word| is_among(word, COUNTERS)) && words.next().is_none()
+}
 
 /// Loggers separate their prefix with bars too, so a bar counts only if it sets the name of a counter apart.
 pub(super) fn delimiter_of(text: &str) -> u8 {
@@ -109,11 +117,10 @@ pub(super) fn names_in(mut header: Vec<String>, has_epoch_index: bool) -> Vec<St
         header[0] = name.to_owned();
     }
     let has_counter = header.iter().any(|name| is_counter(name));
-    if let Some(index) = header
-        .first_mut()
-        .filter(|name| has_epoch_index && !has_counter && name.is_empty())
-    {
-        "epoch".clone_into(index);
+    let own = header.iter().position(|name| is_like_counter(name));
+    let index = header.first().is_some_and(String::is_empty).then_some(0);
+    if let Some(at) = own.or(index).filter(|_| has_epoch_index && !has_counter) {
+        "epoch".clone_into(&mut header[at]);
     }
     // A logger also starts the header with its time, which may have a comma, and with numbers such as its process id.
     if header

@@ -4,8 +4,10 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value};
 
-use super::groups::NAME_COLUMNS;
-use super::header::{delimiter_of, is_next_header, make_unique, names_in, with_level};
+use super::groups::{NAME_COLUMNS, group_of};
+use super::header::{
+    delimiter_of, is_like_counter, is_next_header, make_unique, names_in, with_level,
+};
 use super::numbers::{Numbers, has_measurement, wrapped_number};
 use super::summaries::Summaries;
 use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
@@ -169,9 +171,35 @@ impl Format {
                 delimiter,
                 has_epoch_index,
                 ..
-            } => Box::new(csv_rows(text, delimiter, has_epoch_index)),
+            } => {
+                let rows = csv_rows(text, delimiter, has_epoch_index);
+                let header = table::rows(text, delimiter).next();
+                let has_own = header.is_some_and(|row| row.cells().any(is_like_counter));
+                if has_epoch_index && !has_own {
+                    Box::new(with_index_faults(rows))
+                } else {
+                    Box::new(rows)
+                }
+            }
         }
     }
+}
+
+/// Marks the rows at which an index that stands for the epoch goes on into another fold or seed, as after `pd.concat`.
+fn with_index_faults(rows: impl Iterator<Item = Row>) -> impl Iterator<Item = Row> {
+    let mut previous = None;
+    rows.map(move |mut row| {
+        let (group, index) = (group_of(&row), row.number("epoch"));
+        if previous.as_ref().is_some_and(|(other, last)| *other != group && index > *last) {
+            let text = format!(
+                "it has no epoch column, so its steps are its row numbers, which go on into another group in line {}; add such a column",
+                row.line
+            );
+            row.fault.get_or_insert(("index", text));
+        }
+        previous = index.map(|_| (group, index)).or(previous.take());
+        row
+    })
 }
 
 /// An indented line may also be part of a larger document.

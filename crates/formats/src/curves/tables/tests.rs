@@ -825,3 +825,37 @@ fn a_curve_whose_counter_or_unit_changes_is_a_fault() {
         );
     }
 }
+
+#[test]
+fn the_index_of_a_history_yields_to_a_counter_of_any_name() {
+    for name in [
+        "Epochs",
+        "Epoch #",
+        "epoch_num",
+        "current_epoch",
+        "ep",
+        "n_iter",
+        "num_updates",
+    ] {
+        let indexed = format!(",{name},loss\n0,5,2\n1,10,1\n");
+        let plain = format!("{name},loss\n5,2\n10,1\n");
+        for text in [indexed, plain] {
+            assert_eq!(
+                points("history.csv", &text, 0),
+                "loss@5=2 loss@10=1",
+                "{text}"
+            );
+        }
+    }
+    let text = ",epoch_time,loss\n0,5,2\n";
+    assert_eq!(points("history.csv", text, 0), "epoch_time@0=5 loss@0=2");
+}
+
+#[test]
+fn an_index_that_goes_on_through_the_folds_of_a_history_gets_a_warning() {
+    for (second, is_warned) in [(2, true), (0, false)] {
+        let text = format!(",loss,fold\n0,2,0\n1,1,0\n{second},2,1\n");
+        let content = read("history.csv", &text, &Earlier::default(), true).unwrap();
+        assert_eq!(content.faults.contains_key("index"), is_warned);
+    }
+}
