@@ -135,9 +135,10 @@ fn clones_and_sweeps_turn_a_switch_on_and_off() {
 
     let off: SubmitReply = node.ask(&["clone", &first.id, "--param", "use_ema=False"]);
     assert_eq!(log(&off.id), "<--flip><--lr><1>");
-    assert_eq!(off.warnings, [""; 0]);
+    assert!(matches!(&off.warnings[..], [only] if only.contains("{--use-ema/--no-use-ema}")));
     let on: SubmitReply = node.ask(&["clone", &off.id, "--param", "use_ema=1"]);
     assert_eq!(log(&on.id), "<--use-ema><--flip><--lr><1>");
+    assert_eq!(on.warnings, [""; 0]);
 
     let sweep: GroupReply = node.ask(&["clone", &first.id, "--sweep", "flip=true,false"]);
     let logs = Vec::from_iter(sweep.experiments.iter().map(|id| log(id)));
@@ -152,6 +153,32 @@ fn clones_and_sweeps_turn_a_switch_on_and_off() {
     assert!(refused.err.contains("true or false"), "{}", refused.err);
     let said = ran(&node, &root, "--param flip=no sh t.sh --flip", &[]).said;
     assert!(said.contains("write {--flip} there"), "{said}");
+}
+
+#[test]
+fn a_switch_that_is_on_by_default_needs_its_opposite() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import argparse\np = argparse.ArgumentParser()\n\
+        p.add_argument('--augment', action=argparse.BooleanOptionalAction, default=True)\nprint(p.parse_args().augment)";
+    let root = checkout(&lab, &[("t.py", script)]);
+    for (word, expected, warns) in [
+        ("--augment", ["True", "True"], true),
+        ("{--augment/--no-augment}", ["True", "False"], false),
+    ] {
+        let mut run = node.client(&["run", "--json", "--sweep", "augment=true,false"]);
+        run.args(["--", "python3", "t.py", word]).current_dir(&root);
+        let answer = crate::harness::run(&mut run, "muster run").success();
+        let sweep: GroupReply = serde_json::from_str(&answer).unwrap();
+        let logs = Vec::from_iter(sweep.experiments.iter().map(|id| {
+            node.wait_end(id);
+            node.logs(id).trim_end().to_owned()
+        }));
+        assert_eq!(logs, expected);
+        let advice = |warning: &String| warning.contains("{--augment/--no-augment}");
+        assert_eq!(sweep.warnings.iter().any(advice), warns, "{sweep:?}");
+        assert_eq!(sweep.warnings.len(), usize::from(warns), "{sweep:?}");
+    }
 }
 
 #[test]

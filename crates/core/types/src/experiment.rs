@@ -210,7 +210,7 @@ impl ExperimentSpec {
     #[must_use]
     pub fn filled_command(&self) -> Vec<String> {
         let fill = |word: &String| match self.filled_switch(word) {
-            Some((option, is_on)) => is_on.then(|| option.to_owned()),
+            Some((option, is_passed)) => is_passed.then(|| option.to_owned()),
             None => Some(fill_parameters(word, &self.parameters)),
         };
         self.command.iter().filter_map(fill).collect()

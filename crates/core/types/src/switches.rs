@@ -1,13 +1,19 @@
 //! Options without a value that a parameter turns on and off: the word `{--amp}` is `--amp` if `amp` is true, and absent if it is false.
+//! `{--amp/--no-amp}` is `--no-amp` if it is false.
 
 use crate::ExperimentSpec;
 use crate::arguments::{bare_options, is_same_name};
 use crate::parameters::is_name;
 
-/// The option in such a word.
-pub(crate) fn switch_in(word: &str) -> Option<&str> {
-    let option = word.strip_circumfix('{', '}')?;
-    (option.starts_with('-') && is_name(option.trim_start_matches('-'))).then_some(option)
+/// The options that such a word gives for true and for false.
+pub(crate) fn switch_in(word: &str) -> Option<(&str, Option<&str>)> {
+    let inside = word.strip_circumfix('{', '}')?;
+    let (on, off) = inside
+        .split_once('/')
+        .map_or((inside, None), |(on, off)| (on, Some(off)));
+    let is_option =
+        |option: &str| option.starts_with('-') && is_name(option.trim_start_matches('-'));
+    (is_option(on) && off.is_none_or(is_option)).then_some((on, off))
 }
 
 fn is_named(option: &str, name: &str) -> bool {
@@ -36,7 +42,7 @@ impl ExperimentSpec {
     #[must_use]
     pub fn has_switch(&self, name: &str) -> bool {
         let mut options = self.command.iter().filter_map(|word| switch_in(word));
-        options.any(|option| is_named(option, name))
+        options.any(|(option, _)| is_named(option, name))
     }
 
     /// Lets the parameter turn its [`Self::fixed_switch`] on and off, if there is one.
@@ -47,12 +53,15 @@ impl ExperimentSpec {
         }
     }
 
-    /// The option in a word of its command, and whether it is on. `None` for other words.
+    /// The option that a word of its command stands for, and whether it is passed. `None` for other words.
     pub(crate) fn filled_switch<'a>(&self, word: &'a str) -> Option<(&'a str, bool)> {
-        let option = switch_in(word)?;
+        let (on, off) = switch_in(word)?;
         let mut parameters = self.parameters.iter();
-        let (_, value) = parameters.find(|(name, _)| is_named(option, name))?;
-        Some((option, switch_state(value)?))
+        let (_, value) = parameters.find(|(name, _)| is_named(on, name))?;
+        Some(match switch_state(value)? {
+            true => (on, true),
+            false => off.map_or((on, false), |off| (off, true)),
+        })
     }
 }
 
@@ -65,6 +74,10 @@ mod tests {
         for (command, expected) in [
             ("a.py --ema --use-x --lr 1", "a.py --ema --lr 1"),
             ("a.py -use_x lr=1", "a.py lr=1"),
+            (
+                "a.py {--use-x/--no-x} {--use-x/a}",
+                "a.py --no-x {--use-x/a}",
+            ),
             ("a.py --use-x true", "a.py --use-x true"),
             ("a.py --use-x -1", "a.py --use-x -1"),
             ("run --use-x a.py {--other}", "run --use-x a.py {--other}"),

@@ -4,7 +4,7 @@ use ::tracking::{Entity, Part};
 use types::ExperimentSpec;
 
 use super::again::{is_passed, is_read_from};
-use super::places::{surprises, useless_parameters};
+use super::places::{removed_switch, surprises, useless_parameters};
 use crate::error::ServiceError;
 use crate::handle::Handle;
 
@@ -55,6 +55,11 @@ impl Handle {
         warnings.extend(self.omitted_stages(&clone.after).await);
         warnings.extend(useless_parameters(is_known, clone));
         warnings.extend(self.meaning_warning(id, original, clone).await?);
+        warnings.extend(clone.parameters.iter().filter_map(|(name, value)| {
+            let option = original.fixed_switch(name)?;
+            removed_switch(original, name, [value].into_iter())
+                .filter(|_| clone.command.contains(&format!("{{{option}}}")))
+        }));
         warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
             let old = original.argument(name)?;
             let is_boolean = |text: &str| types::switch_state(text).is_some() && text.len() > 1;

@@ -6,7 +6,9 @@ use types::{Author, ExperimentSpec, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::again::is_read_from;
-use crate::experiments::places::{range_as_text, surprises, unsplit_list, useless_parameters};
+use crate::experiments::places::{
+    range_as_text, removed_switch, surprises, unsplit_list, useless_parameters,
+};
 use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, Choices, choose, parse};
 use crate::experiments::sweeps::unknown_group;
@@ -188,9 +190,7 @@ impl Handle {
         let fail_if_impossible = request.experiment.fail_if_impossible;
         let (mut spec, learned, lost_pins) =
             Box::pin(self.common_spec(request, &mut chosen.names)).await?;
-        for (at, name) in chosen.names.iter().enumerate() {
-            self.bind_switch(&mut spec, name, chosen.rows.iter().map(|row| &row[at]));
-        }
+        let removed = self.bind_switches(&mut spec, &chosen.names, &chosen.rows);
         for row in &chosen.rows {
             check_filled_paths(&spec, chosen.names.iter().cloned().zip(row.iter().cloned()))?;
         }
@@ -202,7 +202,7 @@ impl Handle {
         let varied = chosen.names.iter().cloned();
         spec.parameters
             .extend(varied.map(|name| (name, String::new())));
-        warnings.extend(surprises(&spec).into_iter().chain(lost_pins));
+        warnings.extend(surprises(&spec).into_iter().chain(lost_pins).chain(removed));
         warnings.extend(self.omitted_stages(&spec.after).await);
         warnings.extend(useless_parameters(
             |name| {
@@ -243,6 +243,23 @@ impl Handle {
             learned,
             warnings,
         })
+    }
+
+    /// Binds the switches that a sweep varies. Returns the warnings about those that it removes.
+    fn bind_switches(
+        &self,
+        spec: &mut ExperimentSpec,
+        names: &[String],
+        rows: &[Vec<String>],
+    ) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (at, name) in names.iter().enumerate() {
+            let values = rows.iter().map(|row| &row[at]);
+            let warning = removed_switch(spec, name, values.clone());
+            self.bind_switch(spec, name, values);
+            warnings.extend(warning.filter(|_| spec.has_switch(name)));
+        }
+        warnings
     }
 
     /// What the members have in common, what was learned about its resources, and a warning.

@@ -197,6 +197,23 @@ pub(crate) fn useless_parameters(
     useless.take(MAX_WARNINGS).map(warning).collect()
 }
 
+/// A warning if one of `values` removes a switch of `original`. Only the program knows whether that turns the setting off.
+pub(crate) fn removed_switch<'a>(
+    original: &ExperimentSpec,
+    name: &str,
+    mut values: impl Iterator<Item = &'a String>,
+) -> Option<String> {
+    let option = original.fixed_switch(name)?;
+    let own = option.trim_start_matches('-');
+    let is_negative = ["no-", "no_", "disable"]
+        .iter()
+        .any(|start| own.starts_with(start));
+    let value = values.find(|value| !is_negative && switch_state(value) == Some(false))?;
+    Some(format!(
+        "{name}={value} only leaves out {option}. If the program has that on by default, give the command with its opposite, as in `{{{option}/--no-{own}}}`"
+    ))
+}
+
 /// A range without its kind is a single value.
 pub(crate) fn range_as_text(names: &[String], rows: &[Vec<String>]) -> Option<String> {
     let is_range = |value: &str| {
