@@ -8,7 +8,7 @@ const MIN_UNCOUNTED_ROWS: usize = 12;
 
 #[derive(Debug, Default)]
 pub(super) struct Unnamed {
-    /// The first number of the previous row, and its count of further cells.
+    /// The first number of the previous row, and its count of further numbers.
     last: Option<(f64, usize)>,
     rows: usize,
     /// A row of the first series.
@@ -46,7 +46,7 @@ fn is_duration(cell: &str) -> bool {
         .is_some_and(|count| count.parse::<u32>().is_ok())
 }
 
-/// The first number, whether it is a fraction, and the count of further cells, if the line has only numbers, or a counter, numbers and a last word.
+/// The first number, whether it is a fraction, and the count of further numbers, if the line has only numbers, or a counter, numbers and then words.
 fn row(line: &[u8]) -> Option<(f64, bool, usize)> {
     let text = std::str::from_utf8(line).ok()?; // Other bytes are no numbers.
     let tensor = text.strip_prefix("tensor(");
@@ -63,15 +63,11 @@ fn row(line: &[u8]) -> Option<(f64, bool, usize)> {
         cell.bytes()
             .all(|byte| b"0123456789.:eE+-[]()".contains(&byte))
     };
-    let is_row = cells.split_last().is_none_or(|(last, others)| {
-        (!first.contains('.') || is_numeric(last)) && others.iter().all(is_numeric)
-    });
-    let has_fraction = |cell: &&str| cell.contains('.') && is_numeric(cell);
-    (is_row && cells.iter().chain([&first]).any(has_fraction)).then_some((
-        number,
-        first.contains('.'),
-        cells.len(),
-    ))
+    let numbers = &cells[..cells.iter().take_while(|cell| is_numeric(cell)).count()];
+    let is_fraction = first.contains('.');
+    let is_row = !is_fraction || numbers.len() == cells.len();
+    let has_fraction = is_fraction || numbers.iter().any(|cell| cell.contains('.'));
+    (is_row && has_fraction).then_some((number, is_fraction, numbers.len()))
 }
 
 #[cfg(test)]
@@ -96,6 +92,8 @@ mod tests {
             ("[N, 0.5]", true),
             ("[0m Ns (N00 5%) 2.0000]", true),
             ("0m 1s (- 3m 2s) (N00 3%) 1.5", true),
+            ("0m 7s (N000 33%) 0.5123 Yang / Chinese ✓", true),
+            ("N 0.5 saved to a file", true),
             ("N", false),
         ] {
             let mut metrics = LineMetrics::default();
