@@ -11,11 +11,25 @@ use crate::table;
 const MAX_TITLE_LINES: usize = 10;
 
 /// Whether a column has only words of counters, as `Epoch #` and `n_iter` do and `epoch_time` does not.
-pub(super) fn is_like_counter(name: &str) -> bool {
+fn is_like_counter(name: &str) -> bool {
     const COUNTERS: &str = "epoch epochs ep iter iters iteration iterations update updates";
     let name = name.to_ascii_lowercase();
     let mut words = parts(&name).filter(|word| !is_among(word, "n no num idx current global"));
     words.next().is_some_and(|word| is_among(word, COUNTERS)) && words.next().is_none()
+}
+
+/// The column that counts the rows of a history under a name of its own. A constant one, such as `epochs`, is a setting.
+pub(super) fn own_counter(text: &str, delimiter: u8) -> Option<String> {
+    let header = table::rows(text, delimiter).next()?;
+    let is_constant = |column: usize| {
+        let mut values = table::rows(text, delimiter).filter_map(|row| row.number(column));
+        let first = values.next();
+        let mut later = values.peekable();
+        later.peek().is_some() && later.all(|value| Some(value) == first)
+    };
+    let mut names = header.cells().enumerate();
+    let (_, name) = names.find(|(column, name)| is_like_counter(name) && !is_constant(*column))?;
+    Some(name.to_owned())
 }
 
 /// Loggers separate their prefix with bars too, so a bar counts only if it sets the name of a counter apart.
@@ -101,8 +115,9 @@ pub(super) fn is_next_header(row: &table::Row, header: &[String]) -> bool {
             && names.len() > 1
 }
 
-/// The names of a header's columns. Those that give no curve are empty.
-pub(super) fn names_in(mut header: Vec<String>, has_epoch_index: bool) -> Vec<String> {
+/// The names of a header's columns. Those that give no curve are empty. `stand_in` names the column that is the epoch if there
+/// is no counter, and is empty for pandas' index.
+pub(super) fn names_in(mut header: Vec<String>, stand_in: Option<&str>) -> Vec<String> {
     // pandas gives this name to an index that it has read back.
     header
         .iter_mut()
@@ -117,9 +132,8 @@ pub(super) fn names_in(mut header: Vec<String>, has_epoch_index: bool) -> Vec<St
         header[0] = name.to_owned();
     }
     let has_counter = header.iter().any(|name| is_counter(name));
-    let own = header.iter().position(|name| is_like_counter(name));
-    let index = header.first().is_some_and(String::is_empty).then_some(0);
-    if let Some(at) = own.or(index).filter(|_| has_epoch_index && !has_counter) {
+    let at = header.iter().position(|name| Some(&**name) == stand_in);
+    if let Some(at) = at.filter(|at| !has_counter && (*at == 0 || !header[*at].is_empty())) {
         "epoch".clone_into(&mut header[at]);
     }
     // A logger also starts the header with its time, which may have a comma, and with numbers such as its process id.

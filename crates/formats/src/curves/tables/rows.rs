@@ -5,9 +5,7 @@ use std::borrow::Cow;
 use serde_json::{Map, Value};
 
 use super::groups::{NAME_COLUMNS, group_of};
-use super::header::{
-    delimiter_of, is_like_counter, is_next_header, make_unique, names_in, with_level,
-};
+use super::header::{delimiter_of, is_next_header, make_unique, names_in, own_counter, with_level};
 use super::numbers::{Numbers, has_measurement, wrapped_number};
 use super::summaries::Summaries;
 use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
@@ -172,10 +170,11 @@ impl Format {
                 has_epoch_index,
                 ..
             } => {
-                let rows = csv_rows(text, delimiter, has_epoch_index);
-                let header = table::rows(text, delimiter).next();
-                let has_own = header.is_some_and(|row| row.cells().any(is_like_counter));
-                if has_epoch_index && !has_own {
+                let stand_in =
+                    has_epoch_index.then(|| own_counter(text, delimiter).unwrap_or_default());
+                let is_index = stand_in.as_ref().is_some_and(String::is_empty);
+                let rows = csv_rows(text, delimiter, stand_in);
+                if is_index {
                     Box::new(with_index_faults(rows))
                 } else {
                     Box::new(rows)
@@ -241,7 +240,7 @@ fn history_rows(text: &str) -> impl Iterator<Item = Row> {
 /// so the lengths do not add up to the steps of the training.
 fn episode_rows(text: &str) -> impl Iterator<Item = Row> {
     let mut episode = 0.0;
-    csv_rows(&text[text.find('\n').unwrap_or(0)..], b',', false).map(move |mut row| {
+    csv_rows(&text[text.find('\n').unwrap_or(0)..], b',', None).map(move |mut row| {
         episode += 1.0;
         row.remove("t");
         for (name, _) in &mut row.numbers {
@@ -316,7 +315,7 @@ pub(super) fn is_counter(name: &str) -> bool {
     counters.any(|counter| counter.eq_ignore_ascii_case(name))
 }
 
-fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<Item = Row> {
+fn csv_rows(text: &str, delimiter: u8, stand_in: Option<String>) -> impl Iterator<Item = Row> {
     let mut header: Vec<String> = Vec::new();
     // The header as it is written, until a row of values follows.
     let mut above = Vec::new();
@@ -326,13 +325,13 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
         let (line, count) = (cells.line, cells.cells().count());
         if let Some(joined) = with_level(&std::mem::take(&mut above), &cells) {
             above = joined;
-            header = names_in(above.clone(), has_epoch_index);
+            header = names_in(above.clone(), stand_in.as_deref());
             return None;
         }
         if header.is_empty() || is_next_header(&cells, &header) {
             let had_counter = header.iter().any(|name| is_counter(name));
             above = Vec::from_iter(cells.cells().map(str::to_owned));
-            header = names_in(above.clone(), has_epoch_index);
+            header = names_in(above.clone(), stand_in.as_deref());
             let fault = || format!("line {line} starts another table, which has no step or epoch and is skipped");
             let is_skipped = had_counter && !header.iter().any(|name| is_counter(name));
             return is_skipped.then(|| Row::faulty(line, "header", fault()));

@@ -849,6 +849,11 @@ fn the_index_of_a_history_yields_to_a_counter_of_any_name() {
     }
     let text = ",epoch_time,loss\n0,5,2\n";
     assert_eq!(points("history.csv", text, 0), "epoch_time@0=5 loss@0=2");
+    let curves = points("history.csv", ",epochs,loss\n0,9,2\n1,9,1\n", 0);
+    assert!(
+        curves.contains("loss@0=2") && curves.contains("loss@1=1"),
+        "{curves}"
+    );
 }
 
 #[test]
