@@ -56,3 +56,19 @@ fn poetry_run_names_the_environment_and_needs_no_poetry_on_the_node() {
     let job = ran(&node, &root, "poetry run python t.py", &[("PATH", &path)]);
     assert_eq!(job.log, "with 1.0\n", "{}", job.said);
 }
+
+#[test]
+fn a_directory_outside_the_search_path_does_not_stand_in_for_an_imported_package() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("env"));
+    let files = [
+        ("poetry.lock", MAIN),
+        ("vendored/extra/__init__.py", ""),
+        ("show.py", super::SHOW),
+    ];
+    let root = checkout(&lab, &files);
+    let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+    assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
+}

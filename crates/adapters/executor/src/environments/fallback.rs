@@ -147,10 +147,15 @@ fn blamed_lines(spec: &EnvironmentSpecV1, error: &[String]) -> BTreeSet<String> 
     } else {
         // Another set of packages might get another version of one that is not pinned.
         let pin = |line: &str| String::from_iter(line.split([' ', '#']).take(1));
+        // The current versions of these exist only to fail.
+        let is_placeholder = |line: &str| {
+            let name = String::from_iter(line.split(['<', '>', '=', '~', ' ', '#']).take(1));
+            ["sklearn", "pytorch"].contains(&name.as_str())
+                && error.contains(&format!("build `{name}=="))
+        };
         lines.retain(|line| {
             error.contains(&format!("build `{}`", plain(&pin(line)))) && pin(line).contains("==")
-                // Its current version exists only to fail.
-                || pin(line) == "sklearn" && error.contains("build `sklearn==")
+                || is_placeholder(line)
         });
     }
     lines

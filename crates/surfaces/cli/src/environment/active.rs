@@ -352,8 +352,12 @@ fn difference_warning(
 
 /// The packages from an index that the script cannot start without, and that the files do not name.
 fn left_out(live: &Live, needs: &Needs, requirements: &BTreeMap<String, String>) -> Vec<String> {
-    let is_imported =
-        |package: &&Installed| package.modules.iter().any(|module| needs.is_vital(module));
+    let is_imported = |package: &&Installed| {
+        package
+            .modules
+            .iter()
+            .any(|module| needs.unsearched.contains(module))
+    };
     let imported = live
         .packages
         .iter()

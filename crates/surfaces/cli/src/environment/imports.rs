@@ -80,6 +80,8 @@ pub(super) struct Needs {
     pub(super) all: BTreeSet<String>,
     /// Those without which what the command names does not begin, and that are not its own.
     vital: BTreeSet<String>,
+    /// Those without which it does not begin, and that are not on its search path. The code may have their names elsewhere.
+    pub(super) unsearched: BTreeSet<String>,
     /// Those that a file imports which is the command's, or in no directory of tests.
     pub(super) outside_tests: BTreeSet<String>,
     /// Those that the code has itself.
@@ -209,7 +211,8 @@ impl Code {
             };
             searched.iter().any(has_it)
         };
-        let outside = needs.vital.iter().filter(is_searched).cloned();
+        let outside = BTreeSet::from_iter(needs.vital.iter().filter(is_searched).cloned());
+        needs.unsearched = &needs.vital - &outside;
         let inside = self.own_modules(root).into_iter().map(str::to_owned);
         needs.own = inside.chain(outside).collect();
         needs.vital.retain(|module| !needs.own.contains(module));
