@@ -142,12 +142,16 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let lines = metric::RecordLines::new(&plan);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
     let note = crate::workspace::checkpoints::note_on_resuming(&order.0, &plan.checkpoint);
-    let warnings = plan.warnings.iter().map(|line| format!("warning: {line}"));
+    let warnings = plan
+        .additions
+        .warnings
+        .iter()
+        .map(|line| format!("warning: {line}"));
     let notes = Vec::from_iter(note.into_iter().chain(warnings));
     let start = order.0.working_directory.clone();
     let inputs = missing_inputs::MissingInputs::watch(directory, &order.0, &plan)
         .map_err(HoldError::Spawn)?;
-    let fallback = plan.fallback.clone();
+    let fallback = plan.additions.fallback.clone();
     let roots = metric::files::Roots::of(directory);
     let follow_files = metric::files::MetricFiles::prepare(roots, start, plan);
     let job = job::Job::spawn(&order.1, &secrets, order.0.terminal).map_err(HoldError::Spawn)?;

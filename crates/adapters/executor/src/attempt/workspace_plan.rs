@@ -16,7 +16,6 @@ use crate::attempt::stored::MAX_STORED_BYTES;
 use crate::os::durable_file;
 
 const FILE: &str = "workspace";
-/// The fields that release 0.2 does not know.
 const ADDITIONS: &str = "workspace-additions";
 
 /// A directory of a data set that the launcher mounts for the job.
@@ -43,52 +42,39 @@ pub(crate) struct WorkspacePlan {
     pub(crate) has_earlier_outputs: bool,
     /// Metric files of earlier attempts, relative to the root of the tree.
     pub(crate) restored_logs: BTreeSet<String>,
-    /// The names of the metrics that it continues.
     #[serde(skip)]
-    pub(crate) earlier_metrics: BTreeSet<String>,
-    /// How earlier attempts counted.
-    #[serde(skip)]
-    pub(crate) counting: Counting,
-    #[serde(skip)]
-    pub(crate) data_mounts: Vec<DataMount>,
-    /// As in the experiment's specification.
-    #[serde(skip)]
-    pub(crate) omitted_paths: Vec<String>,
-    /// Where the node searches for results at the job's end.
-    #[serde(skip)]
-    pub(crate) absolute_paths: Vec<String>,
-    /// Which packages the job got, if the submitted ones could not be installed.
-    #[serde(skip)]
-    pub(crate) fallback: Option<String>,
-    /// For the start of the log.
-    #[serde(skip)]
-    pub(crate) warnings: Vec<String>,
+    pub(crate) additions: Additions,
     /// When it was written, by the clock of the file system. The job wrote no file that is older.
     #[serde(skip)]
     pub(crate) written: Option<SystemTime>,
 }
 
+/// The part of the plan that release 0.2 does not know. It has a file of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Additions {
+    /// The names of the metrics that it continues.
+    pub(crate) earlier_metrics: BTreeSet<String>,
+    /// How earlier attempts counted.
+    pub(crate) counting: Counting,
+    pub(crate) data_mounts: Vec<DataMount>,
+    /// As in the experiment's specification.
+    pub(crate) omitted_paths: Vec<String>,
+    /// Where the node searches for results at the job's end.
+    pub(crate) absolute_paths: Vec<String>,
+    /// Which packages the job got, if the submitted ones could not be installed.
+    pub(crate) fallback: Option<String>,
+    /// For the start of the log.
+    pub(crate) warnings: Vec<String>,
+}
+
 impl WorkspacePlan {
     /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
     pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
-        if !self.earlier_metrics.is_empty()
-            || self.counting != Counting::default()
-            || !self.data_mounts.is_empty()
-            || !self.omitted_paths.is_empty()
-            || self.fallback.is_some()
-            || !self.warnings.is_empty()
-            || !self.absolute_paths.is_empty()
-        {
-            let additions = (
-                &self.earlier_metrics,
-                &self.counting,
-                &self.data_mounts,
-                &self.omitted_paths,
-                &self.fallback,
-                &self.warnings,
-                &self.absolute_paths,
-            );
-            durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
+        if self.additions != Additions::default() {
+            durable_file::create(
+                &directory.root.join(ADDITIONS),
+                &codec::encode(&self.additions),
+            )?;
         }
         durable_file::create(&directory.root.join(FILE), &codec::encode(self)).map(drop)
     }
@@ -97,15 +83,7 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let additions = read(ADDITIONS)?.unwrap_or_default();
-        let (
-            earlier_metrics,
-            counting,
-            data_mounts,
-            omitted_paths,
-            fallback,
-            warnings,
-            absolute_paths,
-        ) = codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
+        let additions = codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
             .join(FILE)
@@ -113,20 +91,14 @@ impl WorkspacePlan {
             .and_then(|file| file.modified());
         Ok(read(FILE)?.map(|bytes| Self {
             written: written.ok(), // Without it, no file counts as older.
-            earlier_metrics,
-            counting,
-            data_mounts,
-            omitted_paths,
-            fallback,
-            warnings,
-            absolute_paths,
+            additions,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
     }
 
     /// The mounted input that covers `path`, and the path within it. `path` is written as [`DataMount::place`] is.
     pub(crate) fn input_at<'a>(&self, path: &'a str) -> Option<(&Path, &'a str)> {
-        self.data_mounts.iter().find_map(|mount| {
+        self.additions.data_mounts.iter().find_map(|mount| {
             let inside = path.strip_prefix(&mount.place)?.strip_prefix('/')?;
             Some((mount.source.as_path(), inside))
         })

@@ -138,7 +138,7 @@ fn become_job(
     let kept = plan.writable(directory);
     let own = Own {
         data: Some(&crate::workspace::data::root(directory)),
-        data_mounts: &plan.data_mounts,
+        data_mounts: &plan.additions.data_mounts,
         kept: &kept,
         temporary: Some(&kept[1]),
         workspace: plan.is_mounted.then_some(&kept[0]),

@@ -50,8 +50,8 @@ impl RecordLines {
             .collect();
         Self {
             metrics: LineMetrics::new(patterns, plan.has_earlier_outputs)
-                .continuing(plan.earlier_metrics.clone())
-                .counting(plan.counting.clone()),
+                .continuing(plan.additions.earlier_metrics.clone())
+                .counting(plan.additions.counting.clone()),
             ..Self::default()
         }
     }

@@ -87,7 +87,7 @@ impl MissingInputs {
         order: &OrderV1,
         plan: &WorkspacePlan,
     ) -> io::Result<Self> {
-        if plan.omitted_paths.is_empty() {
+        if plan.additions.omitted_paths.is_empty() {
             return Ok(Self::default());
         }
         let open = |path: PathBuf| beneath::open_directory(CWD, path).map(Rc::new);
@@ -97,17 +97,22 @@ impl MissingInputs {
             plan.input_at(path)
                 .is_none_or(|(input, inside)| !input.join(inside).exists())
         };
-        let all = plan.omitted_paths.iter().filter(is_absent).map(|path| {
-            let beside = path.strip_prefix("../");
-            Watched {
-                base: Rc::clone(if beside.is_some() { &above } else { &work }),
-                path: beside.unwrap_or(path).to_owned(),
-                name: from_start(&order.working_directory, path),
-                missed_at_ms: None,
-                is_reported: false,
-                is_likely_input: is_likely_input(path, &plan.omitted_paths),
-            }
-        });
+        let all = plan
+            .additions
+            .omitted_paths
+            .iter()
+            .filter(is_absent)
+            .map(|path| {
+                let beside = path.strip_prefix("../");
+                Watched {
+                    base: Rc::clone(if beside.is_some() { &above } else { &work }),
+                    path: beside.unwrap_or(path).to_owned(),
+                    name: from_start(&order.working_directory, path),
+                    missed_at_ms: None,
+                    is_reported: false,
+                    is_likely_input: is_likely_input(path, &plan.additions.omitted_paths),
+                }
+            });
 
         // The node itself looks for declared results, and has looked for whatever is cached by now.
         let is_declared = |name: &str| {

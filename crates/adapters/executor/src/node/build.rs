@@ -165,7 +165,11 @@ pub(super) async fn workspace_and_packages(
         let (provided, pin) = unless_stopped(shared, attempt, requests, provide).await?;
         attempt.known().pin = Some(pin);
         let mut workspace = materialize().await?;
-        workspace.plan.fallback.clone_from(&provided.fallback);
+        workspace
+            .plan
+            .additions
+            .fallback
+            .clone_from(&provided.fallback);
         link_environment(spec, &provided.path, &attempt.directory.work())
             .map_err(PrepareError::Directory)?;
         let spec = provided.spec();

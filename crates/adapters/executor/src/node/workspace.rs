@@ -11,7 +11,7 @@ use formats::events::is_event_file;
 use super::prepare::{PrepareError, confinement};
 use super::{Shared, mounts};
 use crate::attempt::attempt_directory::AttemptDirectory;
-use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::attempt::workspace_plan::{Additions, WorkspacePlan};
 use crate::environments::project::ProjectPaths;
 use crate::os::accounts::{Account, give, make_passable};
 use crate::os::{beneath, login_shell, python};
@@ -95,13 +95,16 @@ pub(super) fn materialize(
             checkpoint: checkpoint.to_owned(),
             has_earlier_outputs: start.earlier_outputs.is_some(),
             metric_patterns: spec.policy.metric_patterns.to_vec(),
-            earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
-            omitted_paths: spec.omitted_paths.to_vec(),
-            absolute_paths: absolute::paths_of(spec, &confinement),
-            warnings: start.warnings.clone(),
-            counting: start.counting.clone(),
             baseline: attacher.log_keys.drain(..).collect(),
-            data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
+            additions: Additions {
+                earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
+                omitted_paths: spec.omitted_paths.to_vec(),
+                absolute_paths: absolute::paths_of(spec, &confinement),
+                warnings: start.warnings.clone(),
+                counting: start.counting.clone(),
+                data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
+                fallback: None,
+            },
             ..WorkspacePlan::default()
         },
         confinement,

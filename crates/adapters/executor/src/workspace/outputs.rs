@@ -252,7 +252,7 @@ impl Selection {
             owner: tree.uid(),
             node_directory: elsewhere.node_directory.to_owned(),
         };
-        let named = search.run(&plan.absolute_paths);
+        let named = search.run(&plan.additions.absolute_paths);
         self.name_outside(
             &Vec::from_iter(named.iter().cloned()),
             "written while it ran, by it or another program, and still on its node",

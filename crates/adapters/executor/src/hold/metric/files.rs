@@ -98,8 +98,8 @@ impl MetricFiles {
         let (running, ended) = sync_channel(1);
         let mut follower = Follower {
             start,
-            tables: Tables::new(roots.clone(), plan.earlier_metrics.clone()),
-            names: Names::new(std::mem::take(&mut plan.earlier_metrics)),
+            tables: Tables::new(roots.clone(), plan.additions.earlier_metrics.clone()),
+            names: Names::new(std::mem::take(&mut plan.additions.earlier_metrics)),
             roots,
             plan,
             sender,

@@ -38,7 +38,7 @@ impl Selection {
             .split_terminator('\0')
             .filter_map(|path| first_absent(work, path));
         let mut deleted = BTreeSet::from_iter(of_code.map(str::to_owned));
-        for mount in &plan.data_mounts {
+        for mount in &plan.additions.data_mounts {
             let upper = match mount.place.strip_prefix("../") {
                 Some(place) => open_start(temporary, place),
                 None => open_start(work, &mount.place),

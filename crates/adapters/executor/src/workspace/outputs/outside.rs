@@ -111,7 +111,9 @@ impl Selection {
 
     /// Keeps all that the job wrote into the inputs that are mounted beside its working tree.
     pub(super) fn add_beside_checkout(&mut self, temporary: &Path, plan: &WorkspacePlan) {
-        for place in (plan.data_mounts.iter()).filter_map(|mount| mount.place.strip_prefix("../")) {
+        for place in
+            (plan.additions.data_mounts.iter()).filter_map(|mount| mount.place.strip_prefix("../"))
+        {
             let visit = |path: &str, seen| match seen {
                 Seen::Entry(found)
                     if found.kind == LeftKind::Directory
