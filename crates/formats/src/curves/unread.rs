@@ -460,10 +460,15 @@ fn after_token(
         ":" | "=" => name.signs += 1,
         _ if is_setting(token) || is_among(token, COUNTERS) => return None,
         // In `loss=mse dropout=0.25`, the second sign starts another field.
-        _ if name.signs > 0 && !token.contains("tensor") && token != "array" => return None,
+        _ if name.signs > 0 && !is_wrapper(token) => return None,
         _ => name.words += 1,
     }
     (name.words <= MAX_WORDS_AFTER_NAME).then_some(name)
+}
+
+/// Whether it is the type that Python prints around a number, as in `np.float64(0.4)`.
+fn is_wrapper(token: &str) -> bool {
+    token.contains("tensor") || token.starts_with("np.") || is_among(token, "array decimal")
 }
 
 fn has_unit(after: &str) -> bool {
@@ -512,6 +517,10 @@ mod tests {
         (
             "loss 0.5\nThe error of ['low', 'high'] is [0.006785 0.008396]",
             "0.006785, 0.008396",
+        ),
+        (
+            "loss 0.5\n{'dice': np.float64(0.41), 'TP': np.float32(0.0), 'TN': np.float64(358.0), 'FP': np.float32(2.0), 'FN': np.float64(30.0), 'threshold': 0.5, 'latency': 0.0, 'a': 1, 'b': 2}",
+            "0.41",
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),

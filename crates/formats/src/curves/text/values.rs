@@ -124,7 +124,8 @@ fn all_values_in(
 
         let (text, has_sign) = (&found["value"], whole.as_str().contains([':', '=']));
         let is_metric = || has_only_metrics || is_measured_on_split(line, words, text, &has_curve);
-        let is_named = || has_counter && has_sign && is_metric() || is_hit_rate(words, line);
+        let is_field = has_sign || !has_only_metrics && words.contains('_');
+        let is_named = || has_counter && is_field && is_metric() || is_hit_rate(words, line);
         let name = name_of(words, has_counter).or_else(|| is_named().then(|| words.to_owned()));
         let Some(name) = name.filter(|_| !changes_name(before)) else {
             continue;
@@ -212,8 +213,12 @@ fn is_part(before: &str, is_whole: bool, has_sign: bool, after: &str) -> bool {
 /// For a line with `count` numbers and no counter.
 fn lists_settings(written: &[Written<'_>], count: usize) -> bool {
     let is_measured = |one: &Written<'_>| is_result(&one.name) && is_long(&one.value.to_string());
+    // No loss term or option has these names, so several of them are results even if they are round.
+    let scores = "f1 recall acc accuracy auc sensitivity specificity";
+    let is_score = |one: &&Written<'_>| is_among(&one.name, scores);
     count > MAX_VALUES_WITHOUT_COUNTER.max(written.len() * 3 / 2)
         && !written.iter().any(is_measured)
+        && written.iter().filter(is_score).count() < 2
 }
 
 /// The words, in any language, that tell lines apart. A single letter counts in brackets or after another word, as in `site b`.

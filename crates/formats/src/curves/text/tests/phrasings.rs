@@ -621,8 +621,8 @@ fn indexes_rates_and_progress_messages_are_told_apart() {
 #[test]
 fn results_with_more_digits_than_settings_have_count_among_many_other_numbers() {
     let others = "'TP': 4, 'TN': 9, 'FP': 3, 'FN': 0, 'cut': 0.5, 'delay': 0, 'level': 1}";
-    let points = |value| read(&format!("{{'f1': {value}, 'recall': 0.5, {others}"));
-    assert_eq!(points("0.677961"), "f1@0=0.677961 recall@0=0.5");
+    let points = |value| read(&format!("{{'kl': {value}, 'dice': 0.5, {others}"));
+    assert_eq!(points("0.677961"), "kl@0=0.677961 dice@0=0.5");
     assert_eq!(points("0.00001"), "");
 }
 
@@ -695,4 +695,21 @@ fn a_later_split_describes_the_repeated_names_and_the_group_after_it() {
 fn the_batches_of_fairseq_are_steps() {
     let lines = "epoch 001:     50 / 150 loss=4.5, ppl=22.5\nepoch 002:     50 / 150 loss=3.5";
     assert_eq!(read(lines), "loss@50=4.5 ppl@50=22.5 loss@200=3.5");
+}
+
+#[test]
+fn round_results_count_among_many_other_numbers() {
+    let line = "{'f1': np.float64(0.41), 'precision': np.float32(0.5), 'recall': np.float64(0.0), 'TP': np.float32(0.0), \
+        'TN': np.float64(358.0), 'FP': np.float32(2.0), 'FN': np.float64(30.0), 'threshold': 0.5, 'latency': 0.0}";
+    assert_eq!(read(line), "f1@0=0.41 precision@0=0.5 recall@0=0");
+}
+
+#[test]
+fn a_field_with_a_split_counts_beside_any_counter() {
+    for counter in ["Step 1000", "Step 1,000/10,000"] {
+        for name in ["val_bpb", "val_xyz"] {
+            let line = format!("{counter} | loss 0.77 | {name} 0.59");
+            assert_eq!(read(&line), format!("loss@1000=0.77 {name}@1000=0.59"));
+        }
+    }
 }
