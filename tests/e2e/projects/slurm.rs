@@ -132,6 +132,16 @@ fn the_memory_in_the_name_of_a_gpu_is_requested() {
 }
 
 #[test]
+fn a_malformed_gpu_count_is_not_taken_for_one() {
+    let lab = Lab::new();
+    let root = checkout(&lab, &[("job.sh", "#SBATCH --gres=gpu:h100:4x\n")]);
+    let node = lab.one();
+    let job = ran(&node, &root, "bash job.sh", &[]);
+    assert!(job.said.contains("ignored"), "{}", job.said);
+    assert!(job.said.contains("gpu:h100:4x"), "{}", job.said);
+}
+
+#[test]
 fn idle_cost_agrees_with_utilization_where_no_job_uses_a_gpu() {
     let lab = Lab::new();
     let trace = lab.path().join("jobs.csv");
@@ -241,6 +251,8 @@ echo array $SLURM_ARRAY_TASK_COUNT $SLURM_ARRAY_TASK_STEP $SLURM_MEM_PER_CPU $SL
 test $SLURMD_NODENAME = $(srun --hint nomultithread -m block printenv SLURM_STEP_NODELIST)
 srun -un1 -c1 -o step.txt sh -c 'echo step $SLURM_CPUS_PER_TASK $SLURM_STEP_NUM_TASKS $SLURM_LAUNCH_NODE_IPADDR'
 test -n "$SLURM_JOB_USER"
+test "$(scontrol show hostnames $SLURM_JOB_NODELIST) $(scontrol show hostname)" = "localhost localhost"
+test -z "$(scontrol show hostnames 'n[1-2]')"
 name=a value=b step=c mode=d srun -n 1 sh -c 'echo own $name $value $step $mode'
 ! srun -un4 true
 "#;

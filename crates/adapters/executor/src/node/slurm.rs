@@ -12,9 +12,9 @@ const SWITCH: &str = "MUSTER_SLURM";
 const DIRECTORY: &str = ".muster-slurm";
 const SRUN: &str = include_str!("srun.sh");
 const SCONTROL: &str = r#"#!/bin/sh
-case "$1 $2" in
-"show hostname"*) echo localhost ;;
-*) echo "scontrol: muster supports only 'show hostnames'" >&2; exit 1 ;;
+case "$1 $2 ${3:-localhost}" in
+"show hostname"*" localhost") echo localhost ;;
+*) echo "scontrol: muster supports only 'show hostnames' for the job's own node list" >&2; exit 1 ;;
 esac
 "#;
 

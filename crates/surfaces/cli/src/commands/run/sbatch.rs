@@ -300,7 +300,9 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
                 .unwrap_or("1");
             fill(
                 &mut needs.gpus,
-                parse_gpus(count).ok().filter(|_| !request.contains(',')),
+                parse_gpus(count)
+                    .ok()
+                    .filter(|_| !request.contains(',') && parts.len() < 2),
             )?;
             if needs.gpu_models.is_empty() {
                 needs
