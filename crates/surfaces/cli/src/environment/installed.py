@@ -209,7 +209,7 @@ def added_by_hand() -> list[str]:
         return []
     prefix, home = Path(sys.prefix), Path(sysconfig.get_path("purelib"))
     # Installers write the others.
-    hooks = [file for file in home.glob("*.pth") if file.stem not in ("_virtualenv", "easy-install")]
+    hooks = [file for file in home.glob("*.pth") if not re.fullmatch("_virtualenv|easy-install|muster-.*", file.stem)]
     hooks = [file for file in hooks if re.search(rb"(?m)^import[ \t]", file.read_bytes())]
     data = [*prefix.glob("nltk_data"), *prefix.glob("lib/nltk_data"), *prefix.glob("share/*"), *prefix.glob("etc/*")]
     # Kernels and settings of the editor.

@@ -246,11 +246,11 @@ impl Scan<'_> {
             .split(' ')
             .any(|word| word.contains('=') && !word.starts_with('-'));
         let of_make = sets_variables && has_file(["akefile", ".mk"]);
-        // Environment modules set it in every shell, only to define their command.
-        let is_of_modules = ["lmod", "modules"]
+        // Environment modules set it in every shell, only to define their command. A batch job has muster's own.
+        let is_incidental = ["lmod", "modules", "/.muster/"]
             .iter()
             .any(|word| value("BASH_ENV").contains(word));
-        let of_bash = !is_of_modules && has_file([".sh", ".bash"]);
+        let of_bash = !is_incidental && has_file([".sh", ".bash"]);
         self.variables
             .extend(of_make.then(|| "MAKEFLAGS".to_owned()));
         self.variables
