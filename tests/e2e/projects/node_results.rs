@@ -93,26 +93,63 @@ fn inputs_caches_and_declared_directories_are_not_named() {
     }
 }
 
+/// A node whose `/var/tmp` is empty, except for what the shell code `setup` puts there.
+fn with_own_var_tmp(lab: &Lab, setup: &str) -> Node {
+    let mut node = lab.machine("a");
+    let script = format!("mount -t tmpfs none /var/tmp; {setup}; exec \"$@\"");
+    let wrapper = ["unshare", "--mount", "sh", "-ec", &script, "sh"];
+    node.wrapper = wrapper.map(str::to_owned).to_vec();
+    node.up(&["--new"]);
+    node
+}
+
+#[test]
+fn a_job_without_its_own_tmp_shares_no_new_file_above_the_checkout() {
+    if !crate::secrets::is_root() {
+        return;
+    }
+    let lab = Lab::new();
+    let node = with_own_var_tmp(
+        &lab,
+        "cd /var/tmp; mkdir old; echo dir > old/a; echo file > b; ln -s b link; mkfifo pipe; cd /",
+    );
+    let script =
+        "up=..; [ -e $up/cache/x ] || { mkdir $up/cache; echo $1 > $up/cache/x; }; cat $up/cache/x
+mkdir $up/results; echo 1 > $up/results/roc.svg; echo 1 > $up/bert.model.ep0";
+    // The path is computed, as a library's would be.
+    let of_node = "v=$(printf '\\57var\\57tmp'); cat $v/old/a $v/b $v/link; echo new >> $v/old/a";
+    let root = checkout(&lab, &[("t.sh", script), ("node.sh", of_node)]);
+    for project in ["A", "B"] {
+        let job = ran(&node, &root, &format!("sh t.sh {project}"), &[]);
+        assert_eq!(job.log, format!("{project}\n"));
+        let shown = node.muster(&["show", &job.id]).success();
+        assert!(shown.contains("bert.model.ep0"), "{shown}");
+        let kept = node.muster(&["get", &job.id, "--list"]).success();
+        assert!(kept.contains("@tmp/results/roc.svg"), "{kept}");
+    }
+
+    // What the node has there stays shared.
+    for expected in ["dir\nfile\nfile\n", "dir\nnew\nfile\nfile\n"] {
+        assert_eq!(ran(&node, &root, "sh node.sh", &[]).log, expected);
+    }
+}
+
 #[test]
 fn a_job_without_its_own_tmp_has_its_results_in_tmp_and_above_the_checkout_named() {
     if !crate::secrets::is_root() {
         return;
     }
     // A file in the place of the mount point keeps the node from mounting the working tree.
-    for (obstacle, place) in [
-        ("true", "/var/tmp"),
-        ("touch /var/tmp/muster-workspace", ".."),
+    for (obstacle, up, place) in [
+        ("true", "/var/tmp/", "/var/tmp"),
+        ("touch /var/tmp/muster-workspace", "..", ".."),
     ] {
         let lab = Lab::new();
-        let mut node = lab.machine("a");
-        let script = format!("mount -t tmpfs none /var/tmp; {obstacle}; exec \"$@\"");
-        let wrapper = ["unshare", "--mount", "sh", "-ec", &script, "sh"];
-        node.wrapper = wrapper.map(str::to_owned).to_vec();
-        node.up(&["--new"]);
+        let node = with_own_var_tmp(&lab, obstacle);
 
         let own = lab.path().join("last.pt").display().to_string();
         let script = format!(
-            "up=..; mkdir $up/out; for f in best.pt out/loss.png out/w.pt; do echo 1 > $up/$f; done; F={own}; echo 1 > $F"
+            "up={up}; mkdir $up/out; for f in best.pt out/loss.png out/w.pt; do echo 1 > $up/$f; done; F={own}; echo 1 > $F"
         );
         let root = checkout(&lab, &[("t.sh", &script), ("quiet.sh", "echo 1 > w.pt")]);
         let shown = listing(&node, &root, "sh t.sh");

@@ -10,9 +10,11 @@
 use std::fs::{DirEntry, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
 use rustix::thread::{
     CapabilitySet, LinkNameSpaceType, UnshareFlags, capabilities,
     configure_capability_in_ambient_set, move_into_link_name_space, set_capabilities,
@@ -102,9 +104,48 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
         .temporary
         .filter(|temporary| !confinement.is_apart && temporary.join(PARENT_MARK).exists());
     if let Some((temporary, place)) = parent.zip(Path::new(WORKSPACE_PATH).parent()) {
-        bind(&File::open(temporary)?, place)?;
+        own_parent(temporary, place)?;
     }
     workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))
+}
+
+/// Mounts the job's temporary directory at `place`, so that new files in `..` are its own. The node's entries stay visible there.
+fn own_parent(temporary: &Path, place: &Path) -> io::Result<()> {
+    let mut shared = Vec::new();
+    for entry in std::fs::read_dir(place)? {
+        let path = entry?.path();
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        match rustix::fs::open(&path, flags, Mode::empty()) {
+            Ok(file) => shared.push((File::from(file), path)),
+            Err(Errno::NOENT) => {} // It was deleted meanwhile.
+            Err(error) => return Err(error.into()),
+        }
+    }
+
+    let owner = temporary.metadata()?.uid();
+    bind(&File::open(temporary)?, place)?;
+    for (file, path) in shared {
+        // The job's inputs and output directories take precedence.
+        if path == Path::new(WORKSPACE_PATH) || path.symlink_metadata().is_ok() {
+            continue;
+        }
+        let kind = file.metadata()?.file_type();
+        if kind.is_symlink() {
+            rustix::fs::symlink(&*rustix::fs::readlinkat(&file, "", Vec::new())?, &path)?;
+            continue;
+        }
+        match kind.is_dir() {
+            true => std::fs::create_dir(&path)?,
+            false => drop(File::create_new(&path)?),
+        }
+        // In `$TMPDIR` the job sees the empty mount point, and may use its name.
+        lchown(&path, Some(owner), None)?;
+        match bind(&file, &path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {} // The same.
+            bound => bound?,
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn enter_mount_namespace() -> io::Result<()> {

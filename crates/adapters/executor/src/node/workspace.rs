@@ -7,6 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, lchown, symlink
 use std::path::{Path, PathBuf};
 
 use formats::events::is_event_file;
+use types::ExperimentSpec;
 
 use super::prepare::{PrepareError, confinement};
 use super::{Shared, mounts};
@@ -64,7 +65,7 @@ pub(super) fn materialize(
         ..data::Attacher::default()
     };
     if has_parent {
-        create_siblings(&spec.omitted_paths, &directory.temporary())
+        prepare_parent(spec, &confinement, &directory.temporary())
             .map_err(PrepareError::Directory)?;
     }
     let places = Places {
@@ -127,11 +128,17 @@ fn can_overlay(shared: &Shared, directory: &AttemptDirectory) -> bool {
         .is_ok()
 }
 
-/// Creates the directories beside the checkout that the code writes into. It runs before any link is laid out there.
-fn create_siblings(omitted: &[String], temporary: &Path) -> io::Result<()> {
-    let paths = omitted
-        .iter()
-        .filter_map(|path| path.strip_circumfix("../", '/'));
+/// Makes the temporary directory the job's `..`, with the directories that the code writes into. It runs before any link is laid out there.
+fn prepare_parent(
+    spec: &ExperimentSpec,
+    confinement: &Confinement,
+    temporary: &Path,
+) -> io::Result<()> {
+    if !confinement.is_apart && !absolute::needs_shared_parent(spec) {
+        std::fs::write(temporary.join(data::PARENT_MARK), "")?;
+    }
+
+    let paths = (spec.omitted_paths.iter()).filter_map(|path| path.strip_circumfix("../", '/'));
     // Hidden names there are muster's own.
     for path in
         paths.filter(|path| !path.starts_with('.') && types::validate_tree_path(path).is_ok())

@@ -4,13 +4,14 @@
 //! the code, the command or a variable holds, so the search starts from those parts.
 
 use std::collections::BTreeSet;
+use std::fs::ReadDir;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant, SystemTime};
 
 use formats::absolute_path::starts_in;
-use types::ExperimentSpec;
+use types::{ExperimentSpec, WORKSPACE_PATH};
 
 use super::new_files;
 use super::outside::{
@@ -23,31 +24,51 @@ const MAX_PATHS: usize = 64;
 const MAX_SIBLINGS: usize = 2_000;
 /// The code may name a network mount that does not answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
-const TEMPORARY: [&str; 2] = ["/tmp", "/var/tmp"];
+/// The directory above the working tree.
+const PARENT: &str = "/var/tmp";
+const TEMPORARY: [&str; 2] = ["/tmp", PARENT];
+/// Each entry of [`PARENT`] takes a mount, and a file descriptor until then.
+const MAX_SHARED: usize = 500;
 
-/// The paths from which the search starts.
-pub(crate) fn paths_of(spec: &ExperimentSpec, confinement: &Confinement) -> Vec<String> {
-    if confinement.container.is_some() {
-        return Vec::new();
-    }
+/// The fixed starts of the absolute paths in a job's command, variables and code.
+fn named_by(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
     let values = spec.filled_variables().into_iter();
     let values = values.chain(spec.parameters.iter().cloned());
     let words = spec.filled_command().into_iter();
     let words = words.chain(values.map(|(_, value)| value));
     // A whole argument needs no quotes to hold spaces.
     let given = words.flat_map(|word| Vec::from_iter(starts_in(&format!("\"{word}\""))));
+    given.chain(spec.absolute_paths.iter().cloned())
+}
+
+/// Whether a job without its own `/tmp` gets the node's `/var/tmp` as its `..`: it names that directory, and may expect its new
+/// files to stay, or the directory has too many entries to mount each.
+pub(crate) fn needs_shared_parent(spec: &ExperimentSpec) -> bool {
+    let mounts = spec.sandbox.mounts.iter().map(|mount| mount.path.clone());
+    let mut paths =
+        (named_by(spec).chain(mounts)).chain([spec.policy.checkpoint_directory.clone()]);
+    let is_in_parent =
+        |path: String| super::is_within(&path, PARENT) && !super::is_within(&path, WORKSPACE_PATH);
+    let has_few = |entries: ReadDir| entries.take(MAX_SHARED + 1).count() <= MAX_SHARED;
+    paths.any(is_in_parent) || !Path::new(PARENT).read_dir().is_ok_and(has_few)
+}
+
+/// The paths from which the search starts.
+pub(crate) fn paths_of(spec: &ExperimentSpec, confinement: &Confinement) -> Vec<String> {
+    if confinement.container.is_some() {
+        return Vec::new();
+    }
 
     // The user knows that mounts and an absolute checkpoint directory are on the node.
     let mounts = spec.sandbox.mounts.iter().map(|mount| mount.path.as_str());
-    let others = [&spec.policy.checkpoint_directory, types::WORKSPACE_PATH];
+    let others = [&spec.policy.checkpoint_directory, WORKSPACE_PATH];
     let private = TEMPORARY.into_iter().filter(|_| confinement.is_apart);
     let excluded = Vec::from_iter(mounts.chain(others).chain(private));
 
     let mut seen = BTreeSet::new();
-    // For a job that shares it with the node, `/var/tmp` is also `..`.
-    std::iter::once("/var/tmp".to_owned())
-        .chain(given)
-        .chain(spec.absolute_paths.iter().cloned())
+    // For a job that shares it or its entries with the node, `/var/tmp` is also `..`.
+    std::iter::once(PARENT.to_owned())
+        .chain(named_by(spec))
         .filter(|path| !excluded.iter().any(|place| super::is_within(path, place)))
         .filter(|path| seen.insert(path.clone()))
         .take(MAX_PATHS)
