@@ -353,7 +353,10 @@ fn is_measured_on_split(
                 .is_some_and(is_split)
         })
     };
-    let is_measured = (parts(name).any(is_split) || has_counterpart())
+    // A GAN names its losses after their networks, as in `d_real` and `g_l1`.
+    let is_of_gan =
+        (name.split_once('_')).is_some_and(|(start, _)| is_among(start, "d g cycle idt"));
+    let is_measured = (parts(name).any(is_split) || is_of_gan || has_counterpart())
         && !is_setting(name)
         && !names_no_result(name, false, "");
     let is_count = value.bytes().all(|byte| byte.is_ascii_digit()) && !has_curve(name);

@@ -713,3 +713,13 @@ fn a_field_with_a_split_counts_beside_any_counter() {
         }
     }
 }
+
+#[test]
+fn the_terms_of_a_generator_and_a_discriminator_count_beside_a_counter() {
+    let terms = "D_A: 0.5 G_L1: 0.75 cycle_A: 3.5 idt_B: 1.5 d_model: 64 g_lr: 0.1";
+    assert_eq!(
+        read(&format!("(iters: 2, time: 0.074, data: 0.019) {terms}")),
+        "d_a@2=0.5 g_l1@2=0.75 cycle_a@2=3.5 idt_b@2=1.5"
+    );
+    assert_eq!(read(terms), "");
+}
