@@ -295,6 +295,26 @@ test("a chart names its last value also if that is NaN or nearly whole", async (
   await expect(page.getByText("Check these results")).toHaveCount(0);
 });
 
+test("a spike between the drawn points stays visible in a comparison", async ({ page, node }) => {
+  const script = 'seq 4000 | awk \'{print "metric: loss=" ($1 == 1234 ? 95 : 1) " step=" $1}\'';
+  const sweep = node.ask("run", "--no-source", "--sweep", "a=1,2", "--", "sh", "-c", script);
+  for (const id of sweep.experiments) await node.ended(id);
+  await open(page, `/compare?sweep=${sweep.id}`);
+  const canvas = page.getByRole("img", { name: "loss by step" }).locator("canvas");
+  // The rows of pixels that have a colour, unlike the grey grid and labels.
+  const colouredShare = (element: HTMLCanvasElement): number => {
+    const { width, height } = element;
+    const pixels = element.getContext("2d")?.getImageData(0, 0, width, height).data ?? [];
+    const rows = new Set<number>();
+    for (let at = 0; at < pixels.length; at += 4) {
+      const [red = 0, , blue = 0, alpha = 0] = pixels.slice(at, at + 4);
+      if (alpha > 20 && Math.abs(red - blue) > 80) rows.add(Math.floor(at / 4 / width));
+    }
+    return rows.size / height;
+  };
+  await expect.poll(() => canvas.evaluate(colouredShare)).toBeGreaterThan(0.25);
+});
+
 test("a single value of ClearML has no axis of steps", async ({ page, node }) => {
   const task = (await node.track("/v2.23/tasks.create", { name: "single" })).data.id;
   await node.track("/v2.23/tasks.started", { task });

@@ -46,12 +46,13 @@ function formatX(axis: Axis, x: number): string {
   return short ? `${x / short[0]}${short[1]}` : number(x);
 }
 
-/** A single line is followed by the two edges of its band. */
+/** The lines are followed by the two edges of each band. */
 function dataOf({ lines, log }: Props): uPlot.AlignedData {
   const drawable = (values: (number | null)[]) => (log ? values.map((y) => (y !== null && y > 0 ? y : null)) : values);
-  const tables = lines.map(
-    (line) => [line.x, ...[line.y, ...((lines.length === 1 && line.band) || [])].map(drawable)] as uPlot.AlignedData,
-  );
+  const tables = [
+    ...lines.map(({ x, y }) => [x, drawable(y)]),
+    ...lines.flatMap(({ x, band }) => (band ? [[x, ...band.map(drawable)]] : [])),
+  ] as uPlot.AlignedData[];
   return tables.length > 0 ? uPlot.join(tables) : [[]];
 }
 
@@ -109,13 +110,18 @@ function reading(plot: uPlot, { lines, axis, unit }: Props): string {
   return `${lines.length > 1 ? `${nearest.line.label}: ` : ""}${(unit ?? number)(nearest.y)} at ${x}`;
 }
 
+function translucent(color: string, alpha: number): string {
+  return `rgb(from ${color} r g b / ${alpha})`;
+}
+
 function optionsOf(element: HTMLElement, current: () => Props, show: (text: string) => void): uPlot.Options {
   const { lines, axis, log, unit, height = 190 } = current();
   const style = getComputedStyle(element);
   const [text, grid] = [style.getPropertyValue("--muted"), style.getPropertyValue("--line")];
   const look = { stroke: text, font: FONT, grid: { stroke: grid, width: 1 }, ticks: { show: false } };
-  const banded = lines.length === 1 && lines[0]?.band ? lines[0] : undefined;
-  const edge = { width: 0, points: { show: false } };
+  const banded = lines.filter((line) => line.band);
+  // A spike may be narrower than a pixel, so the edges are stroked too.
+  const edge = ({ color }: Line): uPlot.Series => ({ stroke: translucent(color, 0.35), points: { show: false } });
   const whole = (min: number, max: number): Range => (min === max ? [min - 1, max + 1] : [min, max]);
   return {
     width: element.clientWidth,
@@ -158,9 +164,12 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
         fill: unit && `${line.color}1f`,
         points: { show: (plot: uPlot) => plot.data[0].length < 3, filter: isolated, fill: line.color },
       })),
-      ...(banded ? [edge, edge] : []),
+      ...banded.flatMap((line) => [edge(line), edge(line)]),
     ],
-    bands: banded ? [{ series: [3, 2], fill: `${banded.color}30` }] : [],
+    bands: banded.map(({ color }, place) => {
+      const lower = lines.length + 1 + 2 * place;
+      return { series: [lower + 1, lower], fill: translucent(color, lines.length > 1 ? 0.08 : 0.19) };
+    }),
     hooks: {
       draw: [(plot) => drawMarkers(plot, markersOf(current()), text)],
       setCursor: [(plot) => show(reading(plot, current()))],
