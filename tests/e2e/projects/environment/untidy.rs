@@ -329,3 +329,19 @@ fn a_module_on_the_search_path_of_an_option_does_not_rule_out_the_environment() 
         "{said}"
     );
 }
+
+#[test]
+fn a_module_that_was_added_to_an_installed_package_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let (node, place) = (builder(&lab, &index), lab.path().join("venv"));
+    let path = environment(&index, &place);
+    let edit = "cd lib/*/site-packages; mkdir part; touch part/__init__.py; echo part/__init__.py,, >>$(ls tiny-*/RECORD)
+touch -d tomorrow part/patch.py part";
+    let mut shell = std::process::Command::new("sh");
+    crate::harness::run(shell.args(["-c", edit]).current_dir(&place), "sh").success();
+    let root = checkout(&lab, &[("t.py", SHOW)]);
+    let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+    assert!(said.contains("part/patch.py"), "{said}");
+    assert!(!said.contains("__init__"), "{said}");
+}

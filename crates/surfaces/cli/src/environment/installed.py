@@ -203,8 +203,20 @@ def unpackaged(wanted: dict[str, str], packages: list[dict[str, Any]]) -> list[s
     return [str(file) for file in files if file.parents[file.stem == "__init__"] in added]
 
 
-def added_by_hand() -> list[str]:
-    """What a virtual environment has from no package, and uses without an import: startup code and data."""
+def newer_modules(package: Any, home: Path) -> list[Path]:
+    """The modules in the directories of a package that are newer than its installation."""
+    paths = [line.rsplit(",", 2)[0] for line in (package.read_text("RECORD") or "").splitlines()]
+    directories = {home / os.path.dirname(path) for path in paths if path.endswith(".py") and "/" in path and path[0] != "."}
+    try:
+        installed_at = next((home / path).stat().st_mtime for path in paths if path.endswith(".dist-info/RECORD"))
+        changed = [place for place in directories if place.stat().st_mtime > installed_at]
+        return sorted(file for place in changed for file in place.glob("*.py") if file.stat().st_mtime > installed_at)
+    except (OSError, StopIteration):
+        return []  # It is installed elsewhere, or its record is incomplete.
+
+
+def added_by_hand(imported: set[str]) -> list[str]:
+    """What a virtual environment has from no package: startup code, data, and modules inside the `imported` packages."""
     if sys.prefix == sys.base_prefix:
         return []
     prefix, home = Path(sys.prefix), Path(sysconfig.get_path("purelib"))
@@ -215,6 +227,8 @@ def added_by_hand() -> list[str]:
     # Kernels and settings of the editor.
     data = [place for place in data if place.name not in ("jupyter", "python-wheels") and not is_empty(place)]
     records = "".join("\n" + (package.read_text("RECORD") or "") for package in distributions())
+    packages = [package for package in distributions() if normalized(package.metadata["Name"] or "") in imported]
+    data += [file for package in packages for file in newer_modules(package, home)]
     return [str(path) for path in hooks + data if not re.search(f"\n{re.escape(os.path.relpath(path, home))}[/,]", records)]
 
 
@@ -238,7 +252,7 @@ def main() -> None:
         "missing": [name for name, origin in origins.items() if origin is None],
         "packages": packages,
         "unpackaged": unpackaged(wanted, packages),
-        "added": added_by_hand(),
+        "added": added_by_hand({package["name"] for package in packages if package["modules"]}),
     }
     print("\n" + json.dumps(facts))
 
