@@ -12,6 +12,7 @@ mod launchers;
 mod listings;
 mod lookups;
 mod node_results;
+mod own_files;
 mod parameters;
 mod places;
 mod probes;

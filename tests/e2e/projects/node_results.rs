@@ -135,6 +135,24 @@ mkdir $up/results; echo 1 > $up/results/roc.svg; echo 1 > $up/bert.model.ep0";
 }
 
 #[test]
+fn a_result_that_root_writes_two_levels_above_the_checkout_is_named() {
+    if !crate::secrets::is_root() {
+        return;
+    }
+    let lab = Lab::new();
+    let setup = "cd /; mount -t tmpfs none /var; mkdir /var/tmp /var/log";
+    let node = with_own_var_tmp(&lab, setup);
+    let script = "mkdir -p ../../study; echo 1 > ../../study/w.pt; echo 1 > ../../log/other.csv";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    // The second job overwrites the file.
+    for _ in 0..2 {
+        let shown = listing(&node, &root, "sh t.sh");
+        assert!(shown.contains("/var/study/w.pt"), "{shown}");
+        assert!(!shown.contains("other.csv"), "{shown}");
+    }
+}
+
+#[test]
 fn a_job_without_its_own_tmp_has_its_results_in_tmp_and_above_the_checkout_named() {
     if !crate::secrets::is_root() {
         return;

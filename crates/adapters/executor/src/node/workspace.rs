@@ -101,7 +101,10 @@ pub(super) fn materialize(
                 earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
                 omitted_paths: spec.omitted_paths.to_vec(),
                 absolute_paths: absolute::paths_of(spec, &confinement),
-                warnings: start.warnings.clone(),
+                warnings: Vec::from_iter(
+                    (start.warnings.iter().cloned())
+                        .chain(absolute::access_warning(spec, &confinement)),
+                ),
                 counting: start.counting.clone(),
                 data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
                 fallback: None,

@@ -17,6 +17,7 @@ use super::new_files;
 use super::outside::{
     is_figure, is_scratch, is_surely_model, is_surely_result, may_be_own, may_be_own_model,
 };
+use crate::os::accounts::closed_to;
 use crate::sandbox::protection::Confinement;
 
 const MAX_PATHS: usize = 64;
@@ -30,15 +31,47 @@ const TEMPORARY: [&str; 2] = ["/tmp", PARENT];
 /// Each entry of [`PARENT`] takes a mount, and a file descriptor until then.
 const MAX_SHARED: usize = 500;
 
-/// The fixed starts of the absolute paths in a job's command, variables and code.
-fn named_by(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
+/// The fixed starts of the absolute paths in a job's command and variables.
+fn given_to(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
     let values = spec.filled_variables().into_iter();
     let values = values.chain(spec.parameters.iter().cloned());
     let words = spec.filled_command().into_iter();
     let words = words.chain(values.map(|(_, value)| value));
     // A whole argument needs no quotes to hold spaces.
-    let given = words.flat_map(|word| Vec::from_iter(starts_in(&format!("\"{word}\""))));
-    given.chain(spec.absolute_paths.iter().cloned())
+    words.flat_map(|word| Vec::from_iter(starts_in(&format!("\"{word}\""))))
+}
+
+/// The same with those in its code.
+fn named_by(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
+    given_to(spec).chain(spec.absolute_paths.iter().cloned())
+}
+
+/// A warning if the job's account cannot reach a path that it is given. To most programs, such a path looks absent.
+pub(crate) fn access_warning(spec: &ExperimentSpec, confinement: &Confinement) -> Option<String> {
+    let account = (confinement.account.as_ref()).filter(|_| confinement.container.is_none())?;
+    let is_private = |path: &str| TEMPORARY.iter().any(|place| super::is_within(path, place));
+    let mut paths = given_to(spec)
+        .filter(|path| !is_private(path))
+        .take(MAX_PATHS);
+    paths.find_map(|text| {
+        let path = Path::new(&text);
+        let directory = path.parent().filter(|_| path.is_file()).unwrap_or(path);
+        let closed = closed_to(account, Some(directory).filter(|_| path.exists())?)?;
+        Some(format!(
+            "the job runs as {}, which may not enter {}, so it cannot use {text}; allow that, or submit the input with --data",
+            account.name,
+            closed.display()
+        ))
+    })
+}
+
+/// Where a job that runs as root gets with `../..`, except for the system's own directories.
+fn beside_parent() -> Vec<String> {
+    const OF_SYSTEM: &str =
+        "adm backups cache crash db empty games lib local lock log mail opt run snap spool tmp www";
+    let entries = Path::new("/var").read_dir().into_iter().flatten().flatten();
+    let others = entries.filter(|entry| OF_SYSTEM.split(' ').all(|name| entry.file_name() != name));
+    Vec::from_iter(others.map(|entry| entry.path().to_string_lossy().into_owned()))
 }
 
 /// Whether a job without its own `/tmp` gets the node's `/var/tmp` as its `..`: it names that directory, and may expect its new
@@ -99,8 +132,11 @@ impl Search {
         if paths.is_empty() {
             return BTreeSet::new();
         }
+        let mut paths = paths.to_vec();
+        if self.owner == 0 {
+            paths.extend(beside_parent());
+        }
         let (sender, receiver) = sync_channel(paths.len());
-        let paths = paths.to_vec();
         let search = move || {
             let mut searched = BTreeSet::new();
             for path in &paths {
@@ -135,7 +171,8 @@ impl Search {
         let (Some(parent), Some(stem)) = (path.parent(), path.file_stem()) else {
             return roots;
         };
-        let takes_any_name = !is_temporary && parent.components().count() > 1 && path.exists();
+        let is_of_system = parent.components().count() < 2 || parent == Path::new("/var");
+        let takes_any_name = !is_temporary && !is_of_system && path.exists();
         let siblings = parent.read_dir().into_iter().flatten().flatten();
         for sibling in siblings.take(MAX_SIBLINGS) {
             let name = sibling.file_name();

@@ -99,6 +99,8 @@ struct Scan<'a> {
     included: Vec<PathBuf>,
     /// The start directory, and those that the code changes to or searches for modules.
     places: Vec<PathBuf>,
+    /// Directories outside the checkout that the code searches for modules.
+    outer_places: BTreeSet<PathBuf>,
     /// Python variables that hold a directory derived from `__file__` or the start directory.
     anchors: BTreeMap<String, PathBuf>,
     /// Shell variables that hold a directory.
@@ -167,7 +169,7 @@ pub(super) fn named_by(
     commands.iter().for_each(|command| scan.command(command));
     scan.all_files();
     // A module may define a directory that the script which imports it has used.
-    if !scan.anchors.is_empty() || scan.places.len() > 1 {
+    if !scan.anchors.is_empty() || scan.places.len() > 1 || !scan.outer_places.is_empty() {
         scan.all_files();
     }
     let replaced = scan.replaced_variable_warning(request);
@@ -235,6 +237,7 @@ impl<'a> Scan<'a> {
             included: Vec::from_iter(paths.map(|data| normalized(&start.join(&data.path)))),
             places: vec![start.clone()],
             start,
+            outer_places: BTreeSet::new(),
             anchors: BTreeMap::new(),
             shell_directories: BTreeMap::new(),
             output_directories: OutputDirectories::default(),
@@ -267,7 +270,8 @@ impl<'a> Scan<'a> {
         warnings.extend(self.outdated_target_warning(&request.command));
         warnings.extend(self.local_checkpoint_warning(request));
         warnings.extend(self.unused_prerequisite_warning(request));
-        warnings.extend(self.home_warning());
+        warnings.extend(self.home_warning(&request.command));
+        warnings.extend(self.user_name_warning());
         warnings.extend(self.library_settings_warning(&request.command));
         warnings.extend(self.library_warning());
         warnings.extend(self.checkout_name_warning());

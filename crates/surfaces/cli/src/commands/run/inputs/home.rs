@@ -1,16 +1,35 @@
-//! Files in the submitter's home that the code names, and paths that a job cannot tell apart.
+//! Files and directories in the submitter's home that the code names, and paths that a job cannot tell apart.
 //!
 //! Programs often go on with defaults if such a file is absent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::Scan;
 use super::lines::{has_output_word, identifier, is_loaded};
+use super::paths::is_in_environment_or_git;
 use super::source::source_of;
 
 /// What stands for the home directory in Python and shell code.
 const SPELLINGS: [&str; 3] = ["~", "HOME", ".home()"];
+/// The calls of platformdirs and appdirs, and the variables, that stand for a directory in it.
+const BELOW_HOME: [(&str, &str); 6] = [
+    ("user_config_dir(", ".config/"),
+    ("user_config_path(", ".config/"),
+    ("XDG_CONFIG_HOME", ".config/"),
+    ("user_data_dir(", ".local/share/"),
+    ("user_data_path(", ".local/share/"),
+    ("XDG_DATA_HOME", ".local/share/"),
+];
+const USER_NAMES: [&str; 7] = [
+    "$USER",
+    "${USER",
+    "'USER'",
+    "\"USER\"",
+    "whoami",
+    "getuser(",
+    "getlogin(",
+];
 const SEPARATORS: [char; 12] = ['/', '"', '\'', ' ', ',', '(', ')', ']', '}', '+', ';', '\t'];
 
 /// The settings in the home directory that a module or command reads by itself.
@@ -47,19 +66,40 @@ fn has_settings(path: &Path) -> bool {
 /// That of a directory is empty, or ends in a slash.
 fn path_named(home: &Path, base: &str, rest: &str) -> Option<String> {
     let mut name = base.to_owned();
-    for part in rest.split(SEPARATORS).filter(|part| !part.is_empty()) {
-        name += part;
-        if !home.join(&name).is_dir() {
-            return home.join(&name).is_file().then_some(name);
+    // In `~mask` it is an operator.
+    let mut previous = (rest.is_empty() || rest.starts_with(SEPARATORS)).then_some("")?;
+    for piece in rest.split_inclusive(SEPARATORS) {
+        let is_joined = std::mem::replace(&mut previous, piece).ends_with('/');
+        let part = piece.trim_end_matches(SEPARATORS);
+        let path = home.join(&name).join(part);
+        if part.is_empty() {
+            continue;
+        } else if path.is_dir() {
+            name = format!("{name}{part}/");
+        } else if path.is_file() {
+            return Some(name + part);
+        } else {
+            // The directory is all that is known, unless the path certainly goes on to something absent.
+            return (!is_joined || part.contains(['*', '?', '[', '{', '$', '%'])).then_some(name);
         }
-        name.push('/');
     }
     Some(name)
 }
 
-/// The files in the home directory that a module or script reads, also through variables that hold a directory there.
+/// Whether a directory of the home may hold inputs of its own. Hidden ones, such as `.config`, are shared by many programs.
+fn may_hold_inputs(path: &Path, root: &Path) -> bool {
+    let is_shared = path.ends_with(".local/share")
+        || (path.file_name()).is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    let has_entries = path.read_dir().is_ok_and(|mut all| all.next().is_some());
+    // Paths of the checkout and of environments have warnings of their own.
+    let is_of_code = root.starts_with(path) || path.starts_with(root);
+    has_entries && !is_shared && !is_of_code && !is_in_environment_or_git(path)
+}
+
+/// The files and directories in the home that a module or script reads, also through variables that hold a directory there.
 fn inputs_in(home: &Path, text: &str) -> Vec<String> {
     let mut bases = BTreeMap::from(SPELLINGS.map(|word| (word, String::new())));
+    bases.extend(BELOW_HOME.map(|(word, path)| (word, path.to_owned())));
     let mut inputs = Vec::new();
     for line in text.lines().map(str::trim) {
         let rests = bases
@@ -76,7 +116,12 @@ fn inputs_in(home: &Path, text: &str) -> Vec<String> {
                 .any(|part| name.contains(part));
             !is_setup && (!has_output_word(line) || is_loaded(&home.join(name), name, line))
         };
-        inputs.extend(files.into_iter().filter(is_input));
+        inputs.extend(
+            files
+                .into_iter()
+                .chain(directories.clone())
+                .filter(is_input),
+        );
 
         let variable = identifier(line);
         let is_assigned = line[variable.len()..].trim_start().starts_with('=');
@@ -158,14 +203,42 @@ impl Scan<'_> {
         ))
     }
 
-    pub(super) fn home_warning(&self) -> Option<String> {
+    pub(super) fn home_warning(&self, command: &[String]) -> Option<String> {
         let home = std::env::home_dir()?;
-        let inputs = (self.files.iter()).flat_map(|file| inputs_in(&home, &source_of(file).1));
-        let names = BTreeSet::from_iter(inputs.map(|name| format!("~/{name}")));
+        let options = command.windows(2).map(|pair| pair.join(" "));
+        let texts = (self.files.iter().map(|file| source_of(file).1)).chain(options);
+        let mut inputs = Vec::from_iter(texts.flat_map(|text| inputs_in(&home, &text)));
+        inputs.retain(|name| {
+            let path = home.join(name);
+            path.is_file() || !name.is_empty() && may_hold_inputs(&path, &self.code.root)
+        });
+
+        let is_innermost = |name: &&String| {
+            let is_inside = |other: &String| other != *name && Path::new(other).starts_with(name);
+            !inputs.iter().any(is_inside)
+        };
+        let names = inputs.iter().filter(is_innermost);
+        let names = BTreeSet::from_iter(names.map(|name| format!("~/{name}")));
         names.first()?;
         Some(format!(
-            "the code names {}, but `~` is the job's home on its node; unless that has the file too, move it into the checkout",
+            "the code names {}, but `~` is the job's home on its node; unless that has it too, move or link it into the checkout, and name it there",
             api::abridged(&Vec::from_iter(names))
+        ))
+    }
+
+    /// Code may choose its settings by the name of the account, as in `conf/$USER.sh`.
+    pub(super) fn user_name_warning(&self) -> Option<String> {
+        let user = std::env::var("USER").ok()?; // Then the name selects nothing here either.
+        let is_of_user = |path: &&str| path.split(['/', '.', '_', '-']).any(|word| word == user);
+        let reads_name = |file: &PathBuf| {
+            let text = source_of(file).1;
+            USER_NAMES.iter().any(|word| text.contains(word))
+        };
+        self.files.iter().find(|file| reads_name(file))?;
+        let mut paths = self.code.captured_paths();
+        let path = paths.find(|path| !path.starts_with(".git/") && is_of_user(path))?;
+        Some(format!(
+            "the code reads the user's name, and {path} has yours; the job may run under another account, so choose that file by an argument"
         ))
     }
 }

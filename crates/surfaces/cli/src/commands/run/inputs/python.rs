@@ -130,6 +130,18 @@ impl Scan<'_> {
         self.read.extend(loaded);
     }
 
+    /// Notes an entry of the search path, if it leads from `base` out of the checkout. An absolute one is the node's.
+    pub(super) fn add_outer_place(&mut self, base: &Path, entry: &str) {
+        let path = normalized(&base.join(entry));
+        if !entry.starts_with('/')
+            && !path.starts_with(&self.code.root)
+            && self.outer_places.len() < super::MAX_PLACES
+            && path.is_dir()
+        {
+            self.outer_places.insert(path);
+        }
+    }
+
     fn follow_files_of(&mut self, directory: &Path, module: &str) {
         let path = module.trim_start_matches('.').replace('.', "/");
         let levels_up = module
@@ -146,9 +158,17 @@ impl Scan<'_> {
             self.code.root.clone(),
             self.code.root.join("src"),
         ];
-        for base in usual.into_iter().chain(self.places.clone()) {
-            self.follow_files_in(&base, &path);
+        let bases = Vec::from_iter(usual.into_iter().chain(self.places.clone()));
+        for base in &bases {
+            self.follow_files_in(base, &path);
         }
+        let file_in = |base: &PathBuf| {
+            let files = [format!("{path}.py"), format!("{path}/__init__.py")];
+            (files.into_iter().map(|name| base.join(name))).find(|file| file.is_file())
+        };
+        let outer = self.outer_places.iter().find_map(file_in);
+        self.read
+            .extend(outer.filter(|_| !path.is_empty() && bases.iter().find_map(file_in).is_none()));
         for base in self.library_places() {
             self.within_libraries(|scan| scan.follow_files_in(&base, &path));
         }
@@ -374,6 +394,18 @@ impl Scan<'_> {
         if line.contains("sys.path") || line.contains("chdir(") {
             self.add_place(&own.join(&path));
             self.add_place(&self.start.join(&path));
+        }
+        if line.contains("sys.path") {
+            let start = if is_known { &own } else { &self.start }.clone();
+            // After a known directory, the literal is appended to it.
+            self.add_outer_place(
+                &start,
+                if is_known {
+                    path.trim_prefix('/')
+                } else {
+                    &path
+                },
+            );
         }
         let place = normalized(&own.join(&path));
         if line.contains("chdir(")

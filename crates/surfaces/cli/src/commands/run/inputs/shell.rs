@@ -129,7 +129,11 @@ impl Scan<'_> {
         self.directories_of(line);
         let line = &spaced(line);
         if let Some((_, value)) = line.split_once("PYTHONPATH=") {
-            self.add_search_path(value.split([' ', ';']).next().unwrap_or_default());
+            let value = value.split([' ', ';']).next().unwrap_or_default();
+            self.add_search_path(value);
+            for entry in value.trim_matches(['"', '\'']).split(':') {
+                self.add_outer_place(&self.start.clone(), without_variable(entry).as_ref());
+            }
         }
         self.follow_words(line);
         for command in line.split([';', '&', '|']) {
