@@ -4,6 +4,7 @@ pub mod absolute_path;
 pub mod archive;
 pub mod curves;
 pub mod events;
+pub mod installed_package;
 pub mod log_directory;
 pub mod metric_pattern;
 pub mod path_pattern;

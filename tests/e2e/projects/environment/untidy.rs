@@ -345,3 +345,27 @@ touch -d tomorrow part/patch.py part";
     assert!(said.contains("part/patch.py"), "{said}");
     assert!(!said.contains("__init__"), "{said}");
 }
+
+#[test]
+fn a_package_whose_code_differs_from_that_of_the_index_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let (node, place) = (builder(&lab, &index), lab.path().join("venv"));
+    let path = environment(&index, &place);
+    let wheels = lab.path().join("wheels");
+    crate::environments::make_wheel_with(&wheels, "other", "1.0", ["patched", ""]);
+    let links = wheels.join("simple/other").display().to_string();
+    install(&place, &["--no-index", "--find-links", &links, "other"]);
+
+    // The second job's environment is cached.
+    for files in [
+        ("t.txt", ""),
+        ("t.txt", ""),
+        ("requirements.txt", "extra>=1"),
+    ] {
+        let root = checkout(&lab, &[("t.py", "import tiny, other"), files]);
+        let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
+        let log = node.muster(&["logs", &job.id]).err;
+        assert!(log.contains("your other-1.0 has other code"), "{log}");
+    }
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use formats::installed_package::CHECKSUMS;
 use tokio::sync::mpsc;
 use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, GivenSecret, codec};
 
@@ -195,7 +196,8 @@ fn describe_change(failed: &EnvironmentSpecV1, next: &EnvironmentSpecV1) -> Stri
 
 /// Removes what is no part of the build, so that it does not change its key. The fallback inherits what was added to the whole.
 fn take_fallback(spec: &mut EnvironmentSpecV1) -> Option<EnvironmentSpecV1> {
-    spec.files.retain(|file| file.path != EnvironmentSpec::LINK);
+    spec.files
+        .retain(|file| ![EnvironmentSpec::LINK, CHECKSUMS].contains(&&*file.path));
     let file = spec
         .files
         .extract_if(.., |file| file.path == EnvironmentSpec::FALLBACK)

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use formats::installed_package::{CHECKSUMS, different_in};
 use tokio::sync::mpsc;
 use types::{
     EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, GivenSecret, Record, RecordBody,
@@ -165,11 +166,9 @@ pub(super) async fn workspace_and_packages(
         let (provided, pin) = unless_stopped(shared, attempt, requests, provide).await?;
         attempt.known().pin = Some(pin);
         let mut workspace = materialize().await?;
-        workspace
-            .plan
-            .additions
-            .fallback
-            .clone_from(&provided.fallback);
+        let additions = &mut workspace.plan.additions;
+        additions.fallback.clone_from(&provided.fallback);
+        additions.warnings.extend(code_warning(spec, &provided));
         link_environment(spec, &provided.path, &attempt.directory.work())
             .map_err(PrepareError::Directory)?;
         let spec = provided.spec();
@@ -207,6 +206,19 @@ fn source_of(start: &StartAttempt) -> Option<Source> {
     start.tree.clone().map(|tree| Source {
         tree,
         files: start.files.clone(),
+    })
+}
+
+/// A warning if a package has the submitter's version but not their code.
+fn code_warning(
+    EnvironmentSpec::V1(spec): &EnvironmentSpec,
+    provided: &Provided,
+) -> Option<String> {
+    let file = spec.files.iter().find(|file| file.path == CHECKSUMS)?;
+    let lines = String::from_utf8_lossy(&file.content);
+    let names = different_in(&provided.path, &lines).join(", ");
+    (!names.is_empty()).then(|| {
+        format!("your {names:.300} has other code than the index's, which the job gets; put your wheel into the code and its requirements")
     })
 }
 

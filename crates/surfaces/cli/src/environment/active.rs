@@ -9,6 +9,7 @@ mod warnings;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use formats::installed_package::CHECKSUMS;
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
 pub(super) use self::builds::is_other_build;
@@ -476,7 +477,7 @@ fn combined(
         } else if file.path == EnvironmentSpec::EDITABLE && !has_project {
             spec.files.push(file.clone());
             spec.import_paths.clone_from(&own.import_paths);
-        } else if file.path.starts_with("packages/") {
+        } else if file.path.starts_with("packages/") || file.path == CHECKSUMS {
             spec.files.push(file.clone());
         }
     }

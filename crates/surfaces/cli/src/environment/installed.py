@@ -175,6 +175,8 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         found[name]["modules"] = sorted(modules)
         if is_usual and not direct:
             published[name] = package
+            record = re.search(r"(?m)^([^/\n]+\.dist-info)/RECORD,", package.read_text("RECORD") or "")
+            found[name]["info"] = record and os.path.join(place, record[1])
         if modules and source:
             found[name]["edited"] = outdated_file(package, source)
         requires[name] = package.requires or []

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
+use formats::installed_package::{CHECKSUMS, checksum_line};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use types::{EnvironmentKind, EnvironmentSpecV1};
@@ -66,6 +67,9 @@ pub(super) struct Installed {
     direct: Option<Direct>,
     /// Where it is, if not where packages are.
     place: Option<String>,
+    /// Its `.dist-info` directory, if it seems to be from an index.
+    #[serde(default)]
+    info: Option<PathBuf>,
     /// The modules that were named need it.
     #[serde(default)]
     pub(super) used: bool,
@@ -300,6 +304,15 @@ pub(super) fn describe_named(
     }
 }
 
+/// Lets the node tell whether the index has the same code under these versions.
+fn add_checksums(live: &Live, files: &mut Files) {
+    let used = live.packages.iter().filter(|package| package.used);
+    let lines = BTreeSet::from_iter(used.filter_map(|one| checksum_line(one.info.as_deref()?)));
+    if !lines.is_empty() {
+        files.add_made(CHECKSUMS, String::from_iter(lines));
+    }
+}
+
 fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     let mut lines = Vec::new();
     let mut spec = EnvironmentSpecV1 {
@@ -341,6 +354,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     let count = lines.len();
     let listed = indexes.into_iter().collect::<String>() + &lines.join("\n") + "\n";
     files.add_made(LIST, listed);
+    add_checksums(live, &mut files);
     spec.files.extend(files.finish());
     spec.files.sort_by(|a, b| a.path.cmp(&b.path));
     let mut summary = format!(
