@@ -39,7 +39,9 @@ pub(in crate::curves) fn position(numbers: &[(String, f64)]) -> (Position, &'sta
     let step = STEP_COLUMNS
         .iter()
         .enumerate()
-        .find_map(|(rank, column)| Some((rank, *column, whole(column)?)));
+        .find_map(|(rank, column)| Some((rank, *column, whole(column)?)))
+        // Evaluators write -1 for the end of an epoch.
+        .filter(|(.., step)| *step != -1 || whole("epoch").is_none());
     // A round of federated or active learning contains epochs.
     if let (Some((_, "round", round)), Some(epoch)) = (step, whole("epoch")) {
         return (Position::within(round, epoch), "epoch");
@@ -96,5 +98,19 @@ impl Axes {
         (has_changed && is_result(&curve.to_ascii_lowercase())).then(|| {
             format!("the steps of {curve:?} come from {first:?} in some rows and from {column:?} in others; give every row the same counter")
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::curves::tables::tests::points;
+
+    #[test]
+    fn a_step_of_minus_one_is_the_end_of_its_epoch() {
+        let text = "epoch,step,accuracy\n1,-1,0.25\n2,-1,0.5\n";
+        assert_eq!(
+            points("eval.csv", text, 0),
+            "step@1=-1 accuracy@1=0.25 step@2=-1 accuracy@2=0.5"
+        );
     }
 }
