@@ -29,6 +29,7 @@ fn an_ignored_module_that_python_prefers_or_loads_unasked_is_named() {
             said.contains(expected) && said.contains("--include") != expected.is_empty(),
             "{ignored}: {said}"
         );
+        assert!(!said.contains("--include ''"), "{said}");
         std::fs::remove_dir_all(root).unwrap();
     }
 }

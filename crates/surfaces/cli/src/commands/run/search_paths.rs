@@ -92,7 +92,8 @@ pub(super) fn warning(
         let is_archive = place.is_file() && !imported.is_empty();
         let module = if is_archive { place.clone() } else { module_in(&place, &wanted)? };
         is_left_out(&module).then_some(())?;
-        let (name, path) = (module.file_prefix()?.to_string_lossy(), relative(start, &place));
+        let name = module.file_prefix()?.to_string_lossy();
+        let path = relative(start, if place == start { &module } else { &place });
         Some(too_far((root, start), &place).unwrap_or_else(|| {
             format!("the code imports {name} from {path}, which the job will not have: add `--include {}`", quoted(&path))
         }))
