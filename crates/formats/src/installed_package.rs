@@ -14,7 +14,7 @@ fn checksum(info: &Path) -> Option<String> {
         let path = info.join(name);
         let is_small =
             (path.metadata()).is_ok_and(|one| one.is_file() && one.len() <= MAX_FILE_BYTES);
-        std::fs::read_to_string(Some(path).filter(|_| is_small)?).ok() // Then nothing is compared.
+        std::fs::read_to_string(is_small.then_some(path)?).ok() // Then nothing is compared.
     };
     if !["pip", "uv"].contains(&read("INSTALLER")?.trim()) || !read("WHEEL")?.contains("-none-any")
     {

@@ -56,7 +56,7 @@ pub(crate) fn access_warning(spec: &ExperimentSpec, confinement: &Confinement) -
     paths.find_map(|text| {
         let path = Path::new(&text);
         let directory = path.parent().filter(|_| path.is_file()).unwrap_or(path);
-        let closed = closed_to(account, Some(directory).filter(|_| path.exists())?)?;
+        let closed = closed_to(account, path.exists().then_some(directory)?)?;
         Some(format!(
             "the job runs as {}, which may not enter {}, so it cannot use {text}; allow that, or submit the input with --data",
             account.name,
