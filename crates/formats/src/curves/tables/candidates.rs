@@ -270,19 +270,25 @@ fn json_series(path: &str, text: &str) -> Vec<String> {
 
 /// All columns, if one may be a counter and rises from row to row, or if the rows of a log need none.
 fn column_series(path: &str, text: &str) -> Vec<String> {
-    let rows = Vec::from_iter(table::rows(text, header::delimiter_of(text)));
-    let Some((header, rows)) = rows.split_first() else {
+    let lines = text.split_inclusive('\n');
+    let comments = lines.take_while(|line| line.starts_with('#') && !may_count(line));
+    let text = &text[comments.map(str::len).sum()..];
+    let all = Vec::from_iter(table::rows(text, header::delimiter_of(text)));
+    let Some((header, rows)) = all.split_first() else {
         return Vec::new();
     };
-    // Each row is a curve, and the header counts its points.
-    let steps = Vec::from_iter(
-        header
-            .cells()
-            .skip(1)
-            .map_while(|cell| cell.parse::<u64>().ok()),
-    );
-    if steps.len() > 2 && steps.is_sorted() && is_named_like_log(path) {
-        return Vec::from_iter(rows.iter().map(|row| row.text(0).to_owned()));
+
+    // Each row is a curve. The header counts its points, or is itself a curve.
+    let step_in = |cell: &str| {
+        let number =
+            cell.trim_start_matches(|letter: char| may_count(cell) && !letter.is_ascii_digit());
+        number.parse::<u64>().ok()
+    };
+    let steps = Vec::from_iter(header.cells().skip(1).map_while(step_in));
+    let is_curve =
+        (1..4).all(|column| header.number(column).is_some()) && header.number(0).is_none();
+    if (is_curve || steps.len() > 2 && steps.is_sorted()) && is_named_like_log(path) {
+        return Vec::from_iter(all.iter().map(|row| row.text(0).to_owned()));
     }
     if rows.len() < 2 {
         return Vec::new();
@@ -312,6 +318,34 @@ mod tests {
 
     fn listed(names: BTreeSet<String>) -> String {
         Vec::from_iter(names).join(" ")
+    }
+
+    #[test]
+    fn a_table_with_a_row_for_each_result_or_with_a_comment_names_its_series() {
+        for (path, text, expected) in [
+            (
+                "history.csv",
+                "# seed 3\nEpoch #,loss\n1,0.5\n2,0.4\n",
+                "loss",
+            ),
+            (
+                "summary.csv",
+                "metric,epoch_0,epoch_1,epoch_2\nloss,0.9,0.7,0.5\n",
+                "loss",
+            ),
+            (
+                "history.csv",
+                "loss,0.9,0.7,0.5\nacc,0.1,0.2,0.3\n",
+                "acc loss",
+            ),
+            (
+                "summary.csv",
+                "metric,small,base,large\nloss,0.9,0.7,0.5\n",
+                "",
+            ),
+        ] {
+            assert_eq!(listed(series_in(path, text)), expected, "{text}");
+        }
     }
 
     #[test]

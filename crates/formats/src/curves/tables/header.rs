@@ -14,7 +14,8 @@ const MAX_TITLE_LINES: usize = 10;
 fn is_like_counter(name: &str) -> bool {
     const COUNTERS: &str = "epoch epochs ep iter iters iteration iterations update updates";
     let name = name.to_ascii_lowercase();
-    let mut words = parts(&name).filter(|word| !is_among(word, "n no num idx current global"));
+    let mut words =
+        parts(&name).filter(|word| !is_among(word, "n no nr num number idx index current global"));
     words.next().is_some_and(|word| is_among(word, COUNTERS)) && words.next().is_none()
 }
 

@@ -831,6 +831,7 @@ fn the_index_of_a_history_yields_to_a_counter_of_any_name() {
     for name in [
         "Epochs",
         "Epoch #",
+        "Epoch Number",
         "epoch_num",
         "current_epoch",
         "ep",

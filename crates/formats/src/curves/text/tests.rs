@@ -156,6 +156,8 @@ fn a_number_in_a_name_or_of_an_earlier_run_is_no_value() {
             "map@0.5@1=0.6 map@0.5-0.95@1=0.4",
         ),
         ("Epoch 1: 0.11 loss 91.5 accuracy 12 seconds", ""),
+        ("epoch 3\t0.61 train loss\t1.62 val loss\t83.5% acc", ""),
+        ("epoch 3\t83.5% acc\t0.61 loss\t12 seconds", ""),
         (
             "Loaded checkpoint (epoch 90, loss 0.11)\nepoch 1 loss 0.5",
             "loss@1=0.5",

@@ -195,7 +195,8 @@ fn measures_work(words: &str) -> bool {
 
 /// A name without a value after the last number shows that each value stands before its name.
 fn is_reversed(rest: &str) -> bool {
-    rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy")
+    let rest = rest.trim_prefix('%');
+    rest.starts_with([' ', '\t']) && is_among(rest.trim(), "loss acc accuracy")
 }
 
 fn is_whole(number: &str, after: &str) -> bool {
@@ -254,7 +255,13 @@ fn is_message(name: &str, value: &str, after: &str) -> bool {
 fn ends_with_fraction(text: &str) -> bool {
     let last = text
         .strip_suffix(' ')
-        .and_then(|text| text.rsplit(' ').next());
+        .and_then(|text| text.rsplit([' ', '\t']).next());
+    // Elsewhere, a percentage before a name is the progress of an epoch.
+    let last = last.map(|word| {
+        word.strip_suffix('%')
+            .filter(|_| text.contains('\t'))
+            .unwrap_or(word)
+    });
     last.is_some_and(|word| word.contains('.') && word.parse::<f64>().is_ok())
 }
 
