@@ -453,6 +453,10 @@ fn code_that_lists_the_directory_above_the_checkout_gets_a_warning() {
             true,
         ),
         ("os.walk(os.pardir)", true),
+        (
+            "[d for d in listdir('..') if d != 'code' and isdir(join('..', d))]",
+            true,
+        ),
         ("Path(__file__).parent.iterdir()", false),
         ("os.listdir(join('..', 'site_a'))", false),
     ] {

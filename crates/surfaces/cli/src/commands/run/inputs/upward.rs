@@ -31,10 +31,14 @@ impl Scan<'_> {
         let base = known.unwrap_or_else(|| self.start.clone());
         let is_entry = |name: &&str| {
             let first = name.split('/').find(|part| !part.is_empty());
+            // Code that lists the siblings of the checkout often leaves out its name.
             first.is_some_and(|first| parent.join(first).exists())
+                && parent.join(name) != self.code.root
         };
+        // The line may name the directory several times.
+        let is_parent = |count: usize| normalized(&base.join(ups[..count].join("/"))) == parent;
         self.lists_parent |=
-            normalized(&base.join(ups.join("/"))) == parent && !names.iter().any(is_entry);
+            (ups.len().min(1)..=ups.len()).any(is_parent) && !names.iter().any(is_entry);
     }
 
     /// The node cannot notice what a listing lacks.
