@@ -337,6 +337,8 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
         "$TMPDIR/.app/1/answers.json",
         ".cache/clip.mp4",
         ".cache/clf.joblib",
+        ".cache/run/1/a/lm.arpa",
+        "~/.cache/study/index.faiss",
         ".ipynb_checkpoints/net.pt",
         "study/.cache/tuned.safetensors",
         "$TMPDIR/.local/share/t/emb.vec",
@@ -347,6 +349,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let of_tools = [
         ".cache/matplotlib/fonts.json",
         ".mypy_cache/3.11/os.data.json",
+        "~/.cache/torch/kernels/abs_arch8.0_nvrtc12",
         "$TMPDIR/.config/mlflow/telemetry.json",
         "bert/.cache/huggingface/download/model.bin.metadata",
         "$TMPDIR/.nv/ComputeCache/kernel1",
@@ -362,7 +365,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
     assert_eq!(
         (own.map(is_named), of_tools.map(is_named)),
-        ([true; 9], [false; 6]),
+        ([true; 11], [false; 7]),
         "{page}"
     );
 }
