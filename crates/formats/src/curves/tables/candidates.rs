@@ -124,8 +124,9 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
         .into_iter()
         .filter(|name| is_result(&name.to_ascii_lowercase()));
     let results = BTreeSet::from_iter(results);
-    let ways: [fn(&str, &str) -> BTreeSet<String>; 3] = [
+    let ways: [fn(&str, &str) -> BTreeSet<String>; 4] = [
         series_in_any_format,
+        series_without_counter,
         series_below_header,
         series_without_header,
     ];
@@ -160,6 +161,43 @@ fn series_below_header(path: &str, text: &str) -> BTreeSet<String> {
         is_among(stem_and_extension(path).1, "txt dat tab tex html") && resembles_log(path, text);
     let results = words.filter(|word| is_table && is_result(&word.to_ascii_lowercase()));
     results.map(str::to_owned).collect()
+}
+
+/// The results of a log whose rows or JSON lines have only numbers. Nothing in them needs to count.
+fn series_without_counter(path: &str, text: &str) -> BTreeSet<String> {
+    let is_row = |line: &&str| {
+        let mut cells = line.split([' ', '\t', ',', ';', '|']);
+        line.contains('.') && cells.all(|cell| cell.is_empty() || cell.parse::<f64>().is_ok())
+    };
+    let lines = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()));
+    let table = (lines.array_windows()).find(|[_, first, next]| is_row(first) && is_row(next));
+    let names = match table {
+        Some([header, ..]) => {
+            let delimiter = (['\t', ',', ';', '|'].into_iter()).find(|one| header.contains(*one));
+            let cells = header.split(delimiter.unwrap_or(' '));
+            Vec::from_iter(cells.map(|cell| cell.trim_matches([' ', '#', '"']).to_owned()))
+        }
+        None => {
+            let has_text = |line: &str| line.contains(": \"") || line.contains(":\"");
+            let objects = (lines.iter()).filter(|line| is_object_line(line) && !has_text(line));
+            repeated(objects.flat_map(|line| {
+                BTreeSet::from_iter(FIELD.captures_iter(line).map(|found| found[1].to_owned()))
+            }))
+        }
+    };
+
+    // Rows may also be classes or samples, whose results have neither a loss nor a split.
+    let (stem, extension) = stem_and_extension(path);
+    let is_of_training = |name: &str| {
+        let name = name.to_ascii_lowercase();
+        parts(&name).any(|part| is_split(part) || is_among(part, "loss log logs progress"))
+    };
+    let is_log = extension == "log" || is_of_training(stem) && is_named_like_log(path);
+    let results = names.into_iter().filter(|name| {
+        is_result(&name.to_ascii_lowercase())
+            && (is_log || is_of_training(name) && is_named_like_log(path))
+    });
+    results.collect()
 }
 
 /// The name of a log that has only numbers, and whose rows start with a rising count. It stands for the unnamed columns.
@@ -268,7 +306,7 @@ fn json_series(path: &str, text: &str) -> Vec<String> {
     series
 }
 
-/// All columns, if one may be a counter and rises from row to row, or if the rows of a log need none.
+/// All columns, if one may be a counter and rises from row to row, or if the table is a history.
 fn column_series(path: &str, text: &str) -> Vec<String> {
     let lines = text.split_inclusive('\n');
     let comments = lines.take_while(|line| line.starts_with('#') && !may_count(line));
@@ -305,10 +343,7 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
         (may_count(name) || is_first_of_log)
             && rows.is_sorted_by(|a, b| a.number(column) < b.number(column))
     });
-    let has_only_numbers =
-        (0..header.cells().count()).all(|column| rows[0].number(column).is_some());
-    let is_series =
-        has_counter || is_history(path) || has_loss && has_only_numbers && is_named_like_log(path);
+    let is_series = has_counter || is_history(path);
     Vec::from_iter(header.cells().filter(|_| is_series).map(str::to_owned))
 }
 
@@ -371,6 +406,20 @@ mod tests {
             ("log.json", "{", r#""@": {"val_acc": 0.@},"#, "val_acc"),
             ("log.json", "{", r#""epoch_@": {"auc": 0.@},"#, "auc"),
             ("metrics.json", "{", r#""@": {"recall": 0.@},"#, ""),
+            ("log.txt", "LR\tValid Acc.\t\n", "0.1\t0.#\t", "Valid Acc."),
+            ("log.txt", "Step\tVal. Acc\n", "#.000\t0.#", "Val. Acc"),
+            ("val.log", "seed 1\nacc,auc\n", "0.#,0.#", "acc auc"),
+            (
+                "results.txt",
+                "val_acc val_f1\n",
+                "0.# 0.#",
+                "val_acc val_f1",
+            ),
+            ("metrics.csv", "val_acc,lr\n", "0.#,0.1", "val_acc"),
+            ("metrics.jsonl", "", r#"{"val_acc": 0.@}"#, "val_acc"),
+            ("log.jsonl", "", r#"{"auc": 0.@}"#, "auc"),
+            ("metrics.csv", "precision,recall\n", "0.5,0.#", ""),
+            ("results.jsonl", "", r#"{"id": "a", "score": 0.@}"#, ""),
             ("assd.txt", "", "0.#", "assd"),
             ("results.txt", "", "0.#,0.5,0.5", ""),
             ("results.tex", "model & val_acc\n", "m# & 0.#", ""),
