@@ -430,6 +430,8 @@ fn numbers_and_names_are_read_in_their_usual_notations() {
             "loss@2=2934.5 ppl@2=1870",
         ),
         ("epoch 2 loss 2 934.5, acc 0.7***, 1-dice 0.25", ""),
+        ("epoch 2 error 1-acc 0.25, miss (1 - recall): 0.5", ""),
+        ("epoch 2 error 100-acc 25.5, ratio 1/auc 0.5", ""),
         ("epoch 2 MSE: 2,500,000", "mse@2=2500000"),
         (
             "epoch 2 Recall at 95% specificity: 0.62",

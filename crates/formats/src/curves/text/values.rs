@@ -127,7 +127,8 @@ fn all_values_in(
         let is_field = has_sign || !has_only_metrics && words.contains('_');
         let is_named = || has_counter && is_field && is_metric() || is_hit_rate(words, line);
         let name = name_of(words, has_counter).or_else(|| is_named().then(|| words.to_owned()));
-        let Some(name) = name.filter(|_| !changes_name(before)) else {
+        let is_changed = changes_name(before) || is_subtracted(&line[..whole.start()]);
+        let Some(name) = name.filter(|_| !is_changed) else {
             continue;
         };
         let is_whole = is_whole(text, after);
@@ -339,9 +340,16 @@ fn changes_name(before: &str) -> bool {
     let is_operator = |letter: char| ('Α'..='ω').contains(&letter) || "∆∇√∑∂".contains(letter);
     before.trim_end().ends_with(is_operator)
         || before.ends_with("--")
-        || before.ends_with("1-")
         || before.ends_with(['\'', '"', '/', '.'])
         || before.strip_suffix('*').is_some_and(ends_with_digit)
+}
+
+/// Whether the name after this start of a line is that of a complement, as in `1-acc`.
+fn is_subtracted(start: &str) -> bool {
+    let number = start.strip_suffix('-').and_then(|start| {
+        (start.rsplit(|letter: char| !letter.is_ascii_digit() && letter != '.')).next()
+    });
+    number.is_some_and(|number| is_among(number, "1 1. 1.0 100 100.0"))
 }
 
 /// What is measured on a part of the data is a result whatever its name, as in `val_hd95: 3.5`, and so is `hd95` in the same line.
