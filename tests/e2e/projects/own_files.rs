@@ -16,6 +16,11 @@ fn a_directory_in_the_home_is_named() {
         ("../home/sets/toy/a.csv", ""),
         ("../home/logs/a.txt", ""),
         ("../home/.config/app/site.ini", ""),
+        ("../home/.study/a.yaml", ""),
+        ("../home/profiles/a.json", ""),
+        ("../home/.cache/study/words.txt", ""),
+        ("../home/.cache/torch/hub/a.pth", ""),
+        ("../home/.bashrc", ""),
     ];
     for (code, option, expected) in [
         (
@@ -36,6 +41,16 @@ fn a_directory_in_the_home_is_named() {
             "",
             "~/.config/app/site.ini,",
         ),
+        ("load(Path.home()/'sets'/f'{n}.npy')", "", "~/sets/,"),
+        ("load(Path.home()/'sets'/name)", "", "~/sets/,"),
+        ("Path.home().joinpath('sets', name)", "", "~/sets/,"),
+        ("expanduser('~') + os.sep + 'sets'", "", "~/sets/,"),
+        ("expanduser(f'~/.study/{name}.yaml')", "", "~/.study/,"),
+        ("listdir(expanduser('~/.study'))", "", "~/.study/,"),
+        ("open('~/profiles/a.json')", "", "~/profiles/a.json,"),
+        ("open('~/.cache/study/words.txt')", "", "study/words.txt,"),
+        ("load('~/.cache/torch/hub/a.pth')", "", ""),
+        ("cache_dir = '~/.cache/study'; run('. ~/.bashrc')", "", ""),
         ("expanduser('~/sets/other')", "", ""),
         ("log_dir = '~/logs'", "", ""),
         ("Path.home() / '.config' / 'absent.ini'", "", ""),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::Scan;
-use super::lines::{has_output_word, identifier, is_loaded};
+use super::lines::{has_output_word, identifier, is_loaded, with_literal_separators};
 use super::paths::is_in_environment_or_git;
 use super::source::source_of;
 
@@ -30,6 +30,17 @@ const USER_NAMES: [&str; 7] = [
     "getuser(",
     "getlogin(",
 ];
+/// Calls that join a path or leave it as it is, and what they amount to.
+const PATH_CALLS: [(&str, &str); 4] = [
+    (".joinpath(", ", "),
+    (".expanduser()", ""),
+    (".resolve()", ""),
+    (".as_posix()", ""),
+];
+/// Directories that many programs share, so that only what is inside them can be an input.
+const SHARED: [&str; 4] = [".config", ".cache", ".local", ".local/share"];
+/// What these tools keep in the home, a job downloads again or must not get.
+const OF_TOOLS: &str = ".cache/huggingface .cache/torch .cache/pip .cache/uv .keras/datasets .keras/models .torch .conda .ssh";
 const SEPARATORS: [char; 12] = ['/', '"', '\'', ' ', ',', '(', ')', ']', '}', '+', ';', '\t'];
 
 /// The settings in the home directory that a module or command reads by itself.
@@ -69,7 +80,9 @@ fn path_named(home: &Path, base: &str, rest: &str) -> Option<String> {
     // In `~mask` it is an operator.
     let mut previous = (rest.is_empty() || rest.starts_with(SEPARATORS)).then_some("")?;
     for piece in rest.split_inclusive(SEPARATORS) {
-        let is_joined = std::mem::replace(&mut previous, piece).ends_with('/');
+        // After a closing quote, a slash is an operator, and the next word may be a variable.
+        let before = std::mem::replace(&mut previous, piece);
+        let is_literal = before.ends_with('/') && (before != "/" || name.is_empty());
         let part = piece.trim_end_matches(SEPARATORS);
         let path = home.join(&name).join(part);
         if part.is_empty() {
@@ -80,16 +93,23 @@ fn path_named(home: &Path, base: &str, rest: &str) -> Option<String> {
             return Some(name + part);
         } else {
             // The directory is all that is known, unless the path certainly goes on to something absent.
-            return (!is_joined || part.contains(['*', '?', '[', '{', '$', '%'])).then_some(name);
+            return (!is_literal || part.contains(['*', '?', '[', '{', '$', '%'])).then_some(name);
         }
     }
     Some(name)
 }
 
-/// Whether a directory of the home may hold inputs of its own. Hidden ones, such as `.config`, are shared by many programs.
+/// Batch scripts load the profile and the environment of whoever runs them, and tools fill their own directories.
+fn is_setup(name: &str) -> bool {
+    let path = Path::new(name);
+    path.iter().any(|part| part == "bin" || part == "profile.d")
+        || name.starts_with('.') && (name.ends_with("shrc") || name.ends_with("profile"))
+        || OF_TOOLS.split(' ').any(|tool| path.starts_with(tool))
+}
+
+/// Whether a directory of the home may hold inputs of its own.
 fn may_hold_inputs(path: &Path, root: &Path) -> bool {
-    let is_shared = path.ends_with(".local/share")
-        || (path.file_name()).is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    let is_shared = SHARED.iter().any(|shared| path.ends_with(shared));
     let has_entries = path.read_dir().is_ok_and(|mut all| all.next().is_some());
     // Paths of the checkout and of environments have warnings of their own.
     let is_of_code = root.starts_with(path) || path.starts_with(root);
@@ -102,19 +122,21 @@ fn inputs_in(home: &Path, text: &str) -> Vec<String> {
     bases.extend(BELOW_HOME.map(|(word, path)| (word, path.to_owned())));
     let mut inputs = Vec::new();
     for line in text.lines().map(str::trim) {
+        let plain = (PATH_CALLS.iter())
+            .fold(with_literal_separators(line), |line, (call, with)| {
+                line.replace(call, with)
+            });
         let rests = bases
             .iter()
             .filter(|_| !line.starts_with('#'))
-            .flat_map(|(word, base)| line.split(word).skip(1).map(move |rest| (base, rest)));
+            .flat_map(|(word, base)| plain.split(word).skip(1).map(move |rest| (base, rest)));
         let paths = rests.filter_map(|(base, rest)| path_named(home, base, rest));
         let (directories, files): (Vec<_>, Vec<_>) =
             paths.partition(|name| name.is_empty() || name.ends_with('/'));
+        // People keep data in `~/.cache` too, so that name says nothing about the use.
+        let is_output = has_output_word(&line.replace(".cache", ""));
         let is_input = |name: &String| {
-            // Batch scripts load the profile and the environment of whoever runs them.
-            let is_setup = ["shrc", "profile", "bin/", ".cache/"]
-                .iter()
-                .any(|part| name.contains(part));
-            !is_setup && (!has_output_word(line) || is_loaded(&home.join(name), name, line))
+            !is_setup(name) && (!is_output || is_loaded(&home.join(name), name, line))
         };
         inputs.extend(
             files
