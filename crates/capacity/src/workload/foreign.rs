@@ -22,14 +22,21 @@ use crate::table::from_header;
 const FIELDS: [(&str, &str); 12] = [
     (
         "arrival_s",
-        "submit_time submitted_time submission_time submit submitted creation_time created arrival_time arrival timestamp",
+        "submit_time submitted_time submission_time submit submitted creation_time created arrival_time arrival timestamp \
+         submitted_at queued_at created_at submit_date",
     ),
     (
         "duration_s",
         "duration run_time runtime elapsed execution_time",
     ),
-    ("start", "start_time starting_time scheduled_time started"),
-    ("end", "end_time deletion_time finish_time ended finished"),
+    (
+        "start",
+        "start_time starting_time scheduled_time started started_at start_date",
+    ),
+    (
+        "end",
+        "end_time deletion_time finish_time ended finished ended_at finished_at completed_at end_date",
+    ),
     ("num_gpu", "gpu_num num_gpus n_gpus ngpus gpus gpu_count"),
     ("cpus", "cpu_num num_cpus num_cpu ncpus cores cpu_milli"),
     ("mem_mib", "memory_mib"),

@@ -50,6 +50,18 @@ fn the_parts_of_a_swapped_out_job_count_once_with_or_without_their_sum() {
 }
 
 #[test]
+fn instants_may_be_named_as_databases_name_them() {
+    for header in [
+        "created_at,started_at,finished_at",
+        "Submitted At,Started At,Completed At",
+        "queued_at,start_date,ended_at",
+    ] {
+        let jobs = facts(read_table(&format!("{header},gpus\n10,15,75,1\n"), &[]).unwrap());
+        assert_eq!(jobs[0][..3], [10, 60, 5], "{header}");
+    }
+}
+
+#[test]
 fn dates_without_separators_are_no_seconds_unless_the_column_says_so() {
     for (name, first, second, gap_s) in [
         ("submit", "20260228", "20260301", 86_400),
