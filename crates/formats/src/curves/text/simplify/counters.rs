@@ -75,6 +75,11 @@ static BEFORE_FIRST: LazyLock<Regex> =
 static IT_AFTER_EPOCH: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\bepoch[ :=]+\d+[ ,|]+)it[ :=]+(\d+[ ,|:])"));
 
+/// `epochs: 10 iterations: 240 loss: 0.5`, which counts what is done so far.
+static PLURALS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^epochs ?: *(\d+)[ ,|]+iterations ?: *(\d+[ ,|]+\w*loss ?: *-?\d*\.\d)")
+});
+
 /// A string as R prints it.
 static OF_R: LazyLock<Regex> = LazyLock::new(|| compiled(r#"^\[1\] "(.*)"$"#));
 
@@ -94,6 +99,7 @@ pub(super) fn plain(line: &str) -> String {
     let line = OF_OTHERS.replace_all(&line, "|");
     let line = BEFORE_FIRST.replace(&line, "[initial]");
     let line = IT_AFTER_EPOCH.replace(&line, "${1}iter $2");
+    let line = PLURALS.replace(&line, "epoch $1 global step $2");
     let line = RANK.replace(&line, "$1");
     let line = FRACTION.replace_all(&line, "$1 [$2$3]");
     let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");

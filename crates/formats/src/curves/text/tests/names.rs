@@ -14,6 +14,10 @@ fn a_field_with_a_split_is_a_result_beside_a_counter() {
             "val_hd95@1=3.5",
         ),
         ("epoch 1 val=3.5\nepoch 2 val=3", "val@1=3.5 val@2=3"),
+        (
+            "Epochs:  0  Iterations:  22  Loss:  0.5\nEpochs:  10  Iterations:  242  Loss:  0.25",
+            "loss@22=0.5 loss@242=0.25",
+        ),
         ("train: 0.8, valid: 0.2", ""),
     ] {
         assert_eq!(read(line), expected);
