@@ -113,6 +113,7 @@ fn inputs_that_a_program_silently_does_without_are_named() {
         ("FOLD", "2"),
         ("MAX_TOKENS", "9"),
         ("NUM_KEYPOINTS", "9"),
+        ("KEY_DIM", "9"),
         ("HUB_APIKEY", "9"),
     ];
     for (code, expected) in [
@@ -133,6 +134,7 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             "add('--max-tokens')\ngetenv(a.dest.upper())",
             Some("--env MAX_TOKENS"),
         ),
+        ("getenv('KEY_DIM')", Some("--env KEY_DIM")),
         ("Path('data').rglob('*.*')", Some("--include data/a")),
         (
             "R = Path(__file__).parent\nR.rglob('*.db')",

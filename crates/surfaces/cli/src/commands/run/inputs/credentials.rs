@@ -18,6 +18,8 @@ const CREDENTIAL_WORDS: [&str; 9] = [
     "CREDENTIAL",
     "CREDENTIALS",
 ];
+/// As in `KEY_DIM` and `TOKEN_LENGTH`.
+const SETTING_ENDINGS: [&str; 6] = ["_DIM", "_SIZE", "_LEN", "_LENGTH", "_COUNT", "_COLUMN"];
 
 fn has_password(url: &str) -> bool {
     let login = url
@@ -28,7 +30,8 @@ fn has_password(url: &str) -> bool {
 
 pub(super) fn is_credential(name: &str, value: &str) -> bool {
     let mut parts = name.split(|letter: char| !letter.is_ascii_alphabetic());
-    parts.any(|part| CREDENTIAL_WORDS.iter().any(|word| part.ends_with(word)))
+    let is_setting = SETTING_ENDINGS.iter().any(|end| name.ends_with(end));
+    !is_setting && parts.any(|part| CREDENTIAL_WORDS.iter().any(|word| part.ends_with(word)))
         || has_password(value)
 }
 
