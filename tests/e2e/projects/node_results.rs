@@ -135,6 +135,22 @@ mkdir $up/results; echo 1 > $up/results/roc.svg; echo 1 > $up/bert.model.ep0";
 }
 
 #[test]
+fn a_job_without_its_own_tmp_can_empty_its_temporary_directory() {
+    if !crate::secrets::is_root() {
+        return;
+    }
+    let lab = Lab::new();
+    let node = with_own_var_tmp(&lab, "mkdir /var/tmp/old");
+    for code in [
+        "rm -rf \"${TMPDIR:?}\"/*",
+        "find $TMPDIR -mindepth 1 -delete",
+    ] {
+        let root = checkout(&lab, &[("t.sh", &format!("{code} && echo empty"))]);
+        assert_eq!(ran(&node, &root, "sh t.sh", &[]).log, "empty\n", "{code}");
+    }
+}
+
+#[test]
 fn a_result_that_root_writes_two_levels_above_the_checkout_is_named() {
     if !crate::secrets::is_root() {
         return;
