@@ -8,6 +8,7 @@ pub(crate) mod file_order;
 pub(crate) mod ignored;
 pub(crate) mod layout;
 pub(crate) mod mount_point;
+pub(crate) mod named_paths;
 pub(crate) mod outputs;
 pub(crate) mod start;
 pub(crate) mod submitted_log;

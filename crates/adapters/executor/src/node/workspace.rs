@@ -21,10 +21,10 @@ use crate::sandbox::protection::Confinement;
 use crate::workspace::carry_over::Places;
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::walk::{Seen, Walk};
-use crate::workspace::outputs::{TEMPORARY_PLACES, absolute, deletions};
+use crate::workspace::outputs::{TEMPORARY_PLACES, deletions};
 use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log::{content_key, path_key};
-use crate::workspace::{checkpoints, data, file_order, mount_point, tool_state};
+use crate::workspace::{checkpoints, data, file_order, mount_point, named_paths, tool_state};
 
 /// A working tree that is ready, except for the installation of the project.
 #[derive(Debug)]
@@ -100,10 +100,10 @@ pub(super) fn materialize(
             additions: Additions {
                 earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
                 omitted_paths: spec.omitted_paths.to_vec(),
-                absolute_paths: absolute::paths_of(spec, &confinement),
+                absolute_paths: named_paths::paths_of(spec, &confinement),
                 warnings: Vec::from_iter(
                     (start.warnings.iter().cloned())
-                        .chain(absolute::access_warning(spec, &confinement)),
+                        .chain(named_paths::access_warning(spec, &confinement)),
                 ),
                 counting: start.counting.clone(),
                 data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
@@ -137,7 +137,7 @@ fn prepare_parent(
     confinement: &Confinement,
     temporary: &Path,
 ) -> io::Result<()> {
-    if !confinement.is_apart && !absolute::needs_shared_parent(spec) {
+    if !confinement.is_apart && !named_paths::needs_shared_parent(spec) {
         std::fs::write(temporary.join(data::PARENT_MARK), "")?;
     }
 

@@ -1,6 +1,6 @@
 //! Selects the outputs of an attempt in its working tree, within the limits.
 
-pub(crate) mod absolute;
+mod absolute;
 pub(crate) mod checkout;
 pub(crate) mod deletions;
 mod links;

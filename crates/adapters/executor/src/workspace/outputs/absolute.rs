@@ -4,66 +4,21 @@
 //! the code, the command or a variable holds, so the search starts from those parts.
 
 use std::collections::BTreeSet;
-use std::fs::ReadDir;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant, SystemTime};
 
-use formats::absolute_path::starts_in;
-use types::{ExperimentSpec, WORKSPACE_PATH};
-
 use super::new_files;
 use super::outside::{
     is_figure, is_scratch, is_surely_model, is_surely_result, may_be_own, may_be_own_model,
 };
-use crate::os::accounts::closed_to;
-use crate::sandbox::protection::Confinement;
+use crate::workspace::named_paths::TEMPORARY;
 
-const MAX_PATHS: usize = 64;
 /// Read of the directory above a path.
 const MAX_SIBLINGS: usize = 2_000;
 /// The code may name a network mount that does not answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The directory above the working tree.
-const PARENT: &str = "/var/tmp";
-const TEMPORARY: [&str; 2] = ["/tmp", PARENT];
-/// Each entry of [`PARENT`] takes a mount, and a file descriptor until then.
-const MAX_SHARED: usize = 500;
-
-/// The fixed starts of the absolute paths in a job's command and variables.
-fn given_to(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
-    let values = spec.filled_variables().into_iter();
-    let values = values.chain(spec.parameters.iter().cloned());
-    let words = spec.filled_command().into_iter();
-    let words = words.chain(values.map(|(_, value)| value));
-    // A whole argument needs no quotes to hold spaces.
-    words.flat_map(|word| Vec::from_iter(starts_in(&format!("\"{word}\""))))
-}
-
-/// The same with those in its code.
-fn named_by(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
-    given_to(spec).chain(spec.absolute_paths.iter().cloned())
-}
-
-/// A warning if the job's account cannot reach a path that it is given. To most programs, such a path looks absent.
-pub(crate) fn access_warning(spec: &ExperimentSpec, confinement: &Confinement) -> Option<String> {
-    let account = (confinement.account.as_ref()).filter(|_| confinement.container.is_none())?;
-    let is_private = |path: &str| TEMPORARY.iter().any(|place| super::is_within(path, place));
-    let mut paths = given_to(spec)
-        .filter(|path| !is_private(path))
-        .take(MAX_PATHS);
-    paths.find_map(|text| {
-        let path = Path::new(&text);
-        let directory = path.parent().filter(|_| path.is_file()).unwrap_or(path);
-        let closed = closed_to(account, path.exists().then_some(directory)?)?;
-        Some(format!(
-            "the job runs as {}, which may not enter {}, so it cannot use {text}; allow that, or submit the input with --data",
-            account.name,
-            closed.display()
-        ))
-    })
-}
 
 /// Where a job that runs as root gets with `../..`, except for the system's own directories.
 fn beside_parent() -> Vec<String> {
@@ -72,40 +27,6 @@ fn beside_parent() -> Vec<String> {
     let entries = Path::new("/var").read_dir().into_iter().flatten().flatten();
     let others = entries.filter(|entry| OF_SYSTEM.split(' ').all(|name| entry.file_name() != name));
     Vec::from_iter(others.map(|entry| entry.path().to_string_lossy().into_owned()))
-}
-
-/// Whether a job without its own `/tmp` gets the node's `/var/tmp` as its `..`: it names that directory, and may expect its new
-/// files to stay, or the directory has too many entries to mount each.
-pub(crate) fn needs_shared_parent(spec: &ExperimentSpec) -> bool {
-    let mounts = spec.sandbox.mounts.iter().map(|mount| mount.path.clone());
-    let mut paths =
-        (named_by(spec).chain(mounts)).chain([spec.policy.checkpoint_directory.clone()]);
-    let is_in_parent =
-        |path: String| super::is_within(&path, PARENT) && !super::is_within(&path, WORKSPACE_PATH);
-    let has_few = |entries: ReadDir| entries.take(MAX_SHARED + 1).count() <= MAX_SHARED;
-    paths.any(is_in_parent) || !Path::new(PARENT).read_dir().is_ok_and(has_few)
-}
-
-/// The paths from which the search starts.
-pub(crate) fn paths_of(spec: &ExperimentSpec, confinement: &Confinement) -> Vec<String> {
-    if confinement.container.is_some() {
-        return Vec::new();
-    }
-
-    // The user knows that mounts and an absolute checkpoint directory are on the node.
-    let mounts = spec.sandbox.mounts.iter().map(|mount| mount.path.as_str());
-    let others = [&spec.policy.checkpoint_directory, WORKSPACE_PATH];
-    let private = TEMPORARY.into_iter().filter(|_| confinement.is_apart);
-    let excluded = Vec::from_iter(mounts.chain(others).chain(private));
-
-    let mut seen = BTreeSet::new();
-    // For a job that shares it or its entries with the node, `/var/tmp` is also `..`.
-    std::iter::once(PARENT.to_owned())
-        .chain(named_by(spec))
-        .filter(|path| !excluded.iter().any(|place| super::is_within(path, place)))
-        .filter(|path| seen.insert(path.clone()))
-        .take(MAX_PATHS)
-        .collect()
 }
 
 /// Which files may be the job's.
