@@ -228,10 +228,14 @@ fn select_curves(
     earlier: &Earlier,
     is_final: bool,
 ) -> Result<Content, RepeatedSteps> {
-    // In `loss.csv`, the columns may be named after the splits alone.
-    let is_of_result = is_result(&stem_and_extension(path).0.to_ascii_lowercase());
-    let mut names = content.names.iter().map(|name| name.to_ascii_lowercase());
-    let has_result = names.any(|name| is_result(&name) || is_of_result && is_split(&name));
+    // The file may name the result, as `rewards.csv` does, or the columns only the splits.
+    let stem = stem_and_extension(path).0.to_ascii_lowercase();
+    let is_of_result = is_result(&stem) || stem.strip_suffix('s').is_some_and(is_result);
+    let names = Vec::from_iter(content.names.iter().map(|name| name.to_ascii_lowercase()));
+    let splits = names.iter().filter(|name| is_split(name)).count();
+    let has_result =
+        names.iter().any(|name| is_result(name)) || splits > usize::from(!is_of_result);
+    let names_result = names_result || is_of_result && !names.is_empty();
     if content.is_step_log || format == Format::TrainerState {
         Ok(content)
     } else if !is_named_like_log(path) && !has_result && !names_result && !content.points.is_empty()

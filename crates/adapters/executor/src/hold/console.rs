@@ -243,8 +243,7 @@ impl Console {
         });
         if !unread.is_empty() && self.of_clients.is_empty() {
             let paths = Vec::from_iter(unread.into_keys()).join(", ");
-            let remedy =
-                "print them too, or write CSV or JSON lines with an `epoch` or `step` column";
+            let remedy = "print them too, or write CSV or JSON lines with an `epoch` or `step` column, and `log` in the file's name";
             let line = format!("warning: the results in {paths:.400} give no curves: {remedy}");
             self.notices.insert(WARNED_OF_FILES);
             say(recorder, &self.hide(&line));

@@ -126,7 +126,7 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
     let results = BTreeSet::from_iter(results);
     let ways: [fn(&str, &str) -> BTreeSet<String>; 4] = [
         series_in_any_format,
-        series_without_counter,
+        series_in_rows,
         series_below_header,
         series_without_header,
     ];
@@ -163,8 +163,9 @@ fn series_below_header(path: &str, text: &str) -> BTreeSet<String> {
     results.map(str::to_owned).collect()
 }
 
-/// The results of a log whose rows or JSON lines have only numbers. Nothing in them needs to count.
-fn series_without_counter(path: &str, text: &str) -> BTreeSet<String> {
+/// The results of a log whose rows or JSON lines have only numbers, with or without a counter.
+fn series_in_rows(path: &str, text: &str) -> BTreeSet<String> {
+    const COUNTERS: &str = "epoch step iter iteration episode";
     let is_row = |line: &&str| {
         let mut cells = line.split([' ', '\t', ',', ';', '|']);
         line.contains('.') && cells.all(|cell| cell.is_empty() || cell.parse::<f64>().is_ok())
@@ -185,6 +186,16 @@ fn series_without_counter(path: &str, text: &str) -> BTreeSet<String> {
             }))
         }
     };
+
+    // Whatever is measured by epoch or step may be a result.
+    let is_counter = |name: &String| is_among(&name.to_ascii_lowercase(), COUNTERS);
+    if names.iter().any(is_counter) {
+        return BTreeSet::from_iter(
+            names
+                .into_iter()
+                .filter(|name| !is_counter(name) && !name.is_empty()),
+        );
+    }
 
     // Rows may also be classes or samples, whose results have neither a loss nor a split.
     let (stem, extension) = stem_and_extension(path);
@@ -398,7 +409,7 @@ mod tests {
                 "results.txt",
                 "# lr=0.1\n# epoch acc\n",
                 "#.0e+00 9.#e-01",
-                "results",
+                "acc",
             ),
             ("log.jsonl", "", "[#, 0.#]", "log"),
             ("train.log.1", "", "epoch # val_acc 0.#", "val_acc"),
@@ -420,6 +431,9 @@ mod tests {
             ("log.jsonl", "", r#"{"auc": 0.@}"#, "auc"),
             ("metrics.csv", "precision,recall\n", "0.5,0.#", ""),
             ("results.jsonl", "", r#"{"id": "a", "score": 0.@}"#, ""),
+            ("gan.csv", "epoch,G,D\n", "#,0.#,0.5", "D G"),
+            ("gan.jsonl", "", r#"{"step": @, "G": 0.@}"#, "G"),
+            ("grid.csv", "epochs,lr\n", "#,0.#", ""),
             ("assd.txt", "", "0.#", "assd"),
             ("results.txt", "", "0.#,0.5,0.5", ""),
             ("results.tex", "model & val_acc\n", "m# & 0.#", ""),

@@ -31,6 +31,16 @@ fn a_text_file_may_be_named_after_its_result() {
         points("loss.csv", "Epoch,Train,Test\n1,0.5,0.75\n", 0),
         "Train@1=0.5 Test@1=0.75"
     );
+    for (path, header, expected) in [
+        ("rewards.csv", "episode,mean,std", "mean@1=0.5 std@1=0.75"),
+        ("errors.csv", "iter,l2,linf", "l2@1=0.5 linf@1=0.75"),
+        ("fit.csv", "epoch,train,val", "train@1=0.5 val@1=0.75"),
+    ] {
+        assert_eq!(
+            points(path, &format!("{header}\n1,0.5,0.75\n"), 0),
+            expected
+        );
+    }
     assert!(
         may_hold_curves("AUCs--a.txt")
             && may_hold_curves("run1.txt")
