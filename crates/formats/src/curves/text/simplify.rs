@@ -142,6 +142,12 @@ static BEST_AFTER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
         r"best[ _](?:epoch|step|iter|iteration)[ :=]+\d+ ?([|;,)\]])",
     ))
 });
+/// A text that the model produced, as in `predicted string: hello,`. Its words do not tell the kind of line.
+static SAMPLE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r#"\b(?:pred|predict(?:ed|ion)|sample|generated|guess|output|text)(?: str(?:ing)?| text| word)? ?[:=] *(?:'[^']*'|"[^"]*"|[a-z ]+[,|])"#,
+    )
+});
 /// The name of a run, as in `run=dev` and `test_run_3`.
 static RUN_NAME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -396,6 +402,7 @@ pub(super) fn simplified(line: &str) -> String {
         false => format!("{} per_{}", &found[1], &found[2]),
     });
     let line = PER_UNIT.replace_all(&line, "${1}_per_$2");
+    let line = SAMPLE.replace_all(&line, "|");
     let line = RUN_NAME.replace_all(&line, without_split);
     let line = BEST_AFTER_COUNTER.replace(&line, "$1 $2");
     let line = PLACE_OF_BEST.replace(&line, "$1 |");

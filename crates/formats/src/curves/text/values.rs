@@ -41,7 +41,7 @@ static AFTER_BRACKET: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// The end of the line, or another name with its number.
 static FIELD_OR_END: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)^\]?(?:\s*$|[\s,;|]+[a-z_]+ ?[:=] ?\[?-?\d)"));
+    LazyLock::new(|| compiled(r"(?-u)^%?\]?\.?(?:\s*$|[\s,;|]+[a-z_]+ ?[:=] ?\[?-?\d)"));
 /// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, a difference, the rest of a word,
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {

@@ -18,6 +18,18 @@ fn a_field_with_a_split_is_a_result_beside_a_counter() {
             "Epochs:  0  Iterations:  22  Loss:  0.5\nEpochs:  10  Iterations:  242  Loss:  0.25",
             "loss@22=0.5 loss@242=0.25",
         ),
+        (
+            "predicted string: llll, epoch: 1, loss: 0.5\npredicted string: helo, epoch: 2, loss: 0.25",
+            "loss@1=0.5 loss@2=0.25",
+        ),
+        (
+            "epoch 1 sample='a b' loss 0.5\nepoch 2 sample='the test' loss 0.25",
+            "loss@1=0.5 loss@2=0.25",
+        ),
+        (
+            "epoch 1\nloss 1.5e-01. error 35.00%. misses: 6",
+            "loss@1=0.15 error@1=35",
+        ),
         ("train: 0.8, valid: 0.2", ""),
     ] {
         assert_eq!(read(line), expected);
