@@ -35,6 +35,8 @@ const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hou
 /// Beside those of settings, these words name numbers that are no results.
 const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took spent taken dur duration runtime remaining speed throughput fps data mem memory \
     progress pid ms sec gpu cpu util usage wps wpb ups bsz gb wall";
+/// These name settings, but also quantities that a model learns, which then change from line to line.
+const LEARNED: &str = "lambda alpha beta gamma weight factor threshold target";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
 
@@ -68,6 +70,8 @@ struct Unused<'a> {
     is_named: bool,
     /// As in `45/50`.
     is_in_ratio: bool,
+    /// It is named like a setting, so it counts only if it changes.
+    is_setting: bool,
 }
 
 /// The name of a result whose value is still to come.
@@ -160,16 +164,17 @@ impl Unread {
         if self.reported.contains(&shape) {
             return;
         }
-        if unused.is_empty() {
+        if unused.iter().all(|one| one.is_setting) {
             let ratio = self.ratios.result_in(&plain, used);
             let whole = || {
                 self.counts
                     .result_in(has_counter.then_some(plain.as_str())?, used)
             };
             if let Some(count) = ratio.or_else(whole) {
-                self.report(shape, line, &[count], used);
+                return self.report(shape, line, &[count], used);
+            } else if unused.is_empty() {
+                return;
             }
-            return;
         }
 
         if self.shapes.len() == MAX_SHAPES {
@@ -197,17 +202,18 @@ impl Unread {
                 (!used.is_empty() || is_of_evaluation || is_late_result && is_long(number.text))
                     && (digits > 2 || digits > 1 && is_late_evaluation)
                     && number.text.contains('.');
+            let is_named =
+                number.is_named && (has_counter || !is_round || parts(&plain).any(is_split));
             has_changed
-                || is_of_dict
-                || is_beside_result
-                || is_late_field
-                || number.is_named && (has_counter || !is_round || parts(&plain).any(is_split))
+                || !number.is_setting
+                    && (is_of_dict || is_beside_result || is_late_field || is_named)
         };
         let mut numbers = Vec::from_iter(unused.iter().filter(is_suspect).map(|one| one.text));
         if !numbers.is_empty() {
             // This kind of line gets no second warning.
             if has_counter && !used.is_empty() {
-                numbers = Vec::from_iter(unused.iter().map(|one| one.text));
+                let is_quoted = |one: &&Unused<'_>| !one.is_setting || numbers.contains(&one.text);
+                numbers = Vec::from_iter(unused.iter().filter(is_quoted).map(|one| one.text));
             }
             self.report(shape, line, &numbers, used);
         }
@@ -320,12 +326,18 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
         // As in `epoch 1 errors: 91`.
         let is_only_field = has_counter && used.is_empty() && is_tally(last_word, before);
+        let is_setting = is_other
+            && name.is_none()
+            && has_counter
+            && !used.is_empty()
+            && may_be_learned(last_word, text);
         // An error has the unit of its target, as in `MAE: 0.67m`.
         let is_adjacent = |name: &OpenName| name.words == 0 && name.first == unused.len();
         if (!has_unit(after) || name.as_ref().is_some_and(is_adjacent))
             && !is_incidental(before, text, after, name.is_some())
             && (name.is_some()
                 || is_count
+                || is_setting
                 || !is_other && (is_fraction || may_count || is_only_field))
         {
             unused.push(Unused {
@@ -333,6 +345,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
                 text: &line[whole.start() - usize::from(ends_with_minus(before))..whole.end()],
                 is_named: name.is_some(),
                 is_in_ratio,
+                is_setting,
             });
         }
         // A counter names one number, whereas a duration also names its mean, as in `time 0.5 (0.4)`.
@@ -353,6 +366,11 @@ fn is_incidental(before: &str, number: &str, after: &str, has_name: bool) -> boo
     !has_name && (after.starts_with(" k ") || field.ends_with("best epoch") || is_large_step)
         || before.ends_with("{:")
         || after.starts_with("%|")
+}
+
+fn may_be_learned(name: &str, number: &str) -> bool {
+    let mut stems = parts(name).map(|part| part.trim_end_matches(char::is_numeric));
+    number.contains('.') && stems.any(|stem| is_among(stem, LEARNED))
 }
 
 /// Whether the text ends with the sign of a number, unlike a hyphen.
@@ -507,6 +525,7 @@ mod tests {
     const UNREAD: &[(&str, &str)] = &[
         ("epoch N val loss 0.5 -> 0.4", "0.5, 0.4"),
         ("epoch N val loss 0.5k", "0.5"),
+        ("It: N, Loss: 0.5, Lambda_1: 0.6N, beta: 0.9", "0.62"),
         ("epoch N val loss 0.5, acc 9/10", "9, 10"),
         ("epoch N accuracy 5-shot: 0.3", "5, 0.3"),
         (r#"{"test_acc": 0.9, "seed": 1}"#, "0.9"),

@@ -168,7 +168,8 @@ fn series_in_rows(path: &str, text: &str) -> BTreeSet<String> {
     const COUNTERS: &str = "epoch step iter iteration episode";
     let is_row = |line: &&str| {
         let mut cells = line.split([' ', '\t', ',', ';', '|']);
-        line.contains('.') && cells.all(|cell| cell.is_empty() || cell.parse::<f64>().is_ok())
+        let has_fraction = line.contains('.') || line.contains(',') && line.contains(';');
+        has_fraction && cells.all(|cell| cell.is_empty() || cell.parse::<f64>().is_ok())
     };
     let lines = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()));
     let table = (lines.array_windows()).find(|[_, first, next]| is_row(first) && is_row(next));
@@ -182,13 +183,29 @@ fn series_in_rows(path: &str, text: &str) -> BTreeSet<String> {
             let has_text = |line: &str| line.contains(": \"") || line.contains(":\"");
             let objects = (lines.iter()).filter(|line| is_object_line(line) && !has_text(line));
             repeated(objects.flat_map(|line| {
-                BTreeSet::from_iter(FIELD.captures_iter(line).map(|found| found[1].to_owned()))
+                BTreeSet::from_iter(line.split('"').skip(1).step_by(2).map(str::to_owned))
             }))
         }
     };
 
-    // Whatever is measured by epoch or step may be a result.
-    let is_counter = |name: &String| is_among(&name.to_ascii_lowercase(), COUNTERS);
+    // Whatever is measured by epoch or step may be a result. In a log, the first column may count them in any language.
+    let count = |line: &str| {
+        line.split([' ', '\t', ',', ';'])
+            .next()?
+            .parse::<u64>()
+            .ok()
+    }; // Or it is no count.
+    let is_counted = table.is_some_and(|[header, first, next]| {
+        header.contains(char::is_alphabetic)
+            && !is_row(header)
+            && count(first).is_some()
+            && count(first) < count(next)
+    });
+    let first = (names.first().cloned())
+        .filter(|name| is_counted && !name.is_empty() && is_named_like_log(path));
+    let is_counter = |name: &String| {
+        is_among(&name.to_ascii_lowercase(), COUNTERS) || first.as_ref() == Some(name)
+    };
     if names.iter().any(is_counter) {
         return BTreeSet::from_iter(
             names
@@ -433,6 +450,9 @@ mod tests {
             ("results.jsonl", "", r#"{"id": "a", "score": 0.@}"#, ""),
             ("gan.csv", "epoch,G,D\n", "#,0.#,0.5", "D G"),
             ("gan.jsonl", "", r#"{"step": @, "G": 0.@}"#, "G"),
+            ("history.csv", "Epoche;Verlust\n", "#;0,#", "Verlust"),
+            ("log.txt", "轮次 损失\n", "# 0.#", "损失"),
+            ("stats.jsonl", "", r#"{"Loss/G": {"mean": 0.@}}"#, "Loss/G"),
             ("grid.csv", "epochs,lr\n", "#,0.#", ""),
             ("assd.txt", "", "0.#", "assd"),
             ("results.txt", "", "0.#,0.5,0.5", ""),
