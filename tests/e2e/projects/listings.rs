@@ -340,7 +340,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
         ".cache/clip.mp4",
         ".cache/clf.joblib",
         ".cache/run/1/a/lm.arpa",
-        "~/.cache/study/index.faiss",
+        "~/.cache/study/runs/a/index.faiss",
         ".ipynb_checkpoints/net.pt",
         "study/.cache/tuned.safetensors",
         "$TMPDIR/.local/share/t/emb.vec",

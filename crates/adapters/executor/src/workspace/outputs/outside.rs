@@ -304,7 +304,6 @@ impl Selection {
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_of_tool = super::walk::is_of_tool(cache);
         let is_virtual_environment = cache.join("pyvenv.cfg").exists();
-        let is_of_project = name.ends_with(".cache") && name != HOME_CACHE;
         let is_trained = |path: &&str| {
             let top = path.split('/').nth(1).unwrap_or_default();
             let is_own = is_virtual_environment && !OF_ENVIRONMENT.contains(&top);
@@ -312,13 +311,14 @@ impl Selection {
             if is_of_tool && !is_own {
                 return may_be_own_model(path) || directory_of(path).is_empty() && is_table(path);
             }
+            let is_shallow = path.matches('/').count() <= MAX_OWN_CACHE_DEPTH;
             is_trained_model(path)
                 || is_saved_among_downloads(path)
                 || may_be_own_model(path) && (path.contains("/model.") || name != HOME_CACHE)
-                || (path.matches('/').count() <= MAX_OWN_CACHE_DEPTH || is_of_project)
-                    && (is_named_like_result(path)
-                        || may_be_own(path)
-                            && (!is_state(path) || is_surely_model(path) || has_model_format(path)))
+                || is_shallow && is_named_like_result(path)
+                || (is_shallow || name.ends_with(".cache"))
+                    && may_be_own(path)
+                    && (!is_state(path) || is_surely_model(path) || has_model_format(path))
         };
         let mut models = Vec::from_iter(
             inside

@@ -66,7 +66,7 @@ const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric tr
     .txt .jsonl .xlsx .png .jpg .svg .pdf";
 /// Files of these formats may be results too, unless a path has one of [`TOOLS`].
 const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
-const TOOLS: &str = "CACHEDIR.TAG pyvenv.cfg matplotlib triton torch/kernels/ torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
+const TOOLS: &str = "CACHEDIR.TAG pyvenv.cfg go-build pre-commit ms-playwright flashinfer vllm/ matplotlib triton torch/kernels/ torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
     poetry virtualenv Ultralytics keras.json mlflow/telemetry /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
 
 pub(super) fn directory_of(path: &str) -> &str {
