@@ -120,7 +120,7 @@ fn a_file_that_is_chosen_by_the_name_of_the_account_is_named() {
 }
 
 #[test]
-fn an_argument_that_the_account_of_the_job_cannot_reach_is_named() {
+fn a_path_that_the_account_of_the_job_cannot_reach_is_named() {
     if !is_root() {
         return;
     }
@@ -140,4 +140,9 @@ fn an_argument_that_the_account_of_the_job_cannot_reach_is_named() {
         let log = node.muster(&["logs", &job.id]).err;
         assert_eq!(log.contains("which may not enter"), is_named, "{log}");
     }
+
+    let code = format!("test -e {} || echo absent", input.display());
+    let job = ran(&node, &checkout(&lab, &[("t.sh", &code)]), "sh t.sh", &[]);
+    let log = node.muster(&["logs", &job.id]).err;
+    assert!(log.contains("which may not enter"), "{log}");
 }

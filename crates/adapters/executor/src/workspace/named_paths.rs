@@ -33,11 +33,11 @@ fn named_by(spec: &ExperimentSpec) -> impl Iterator<Item = String> {
     given_to(spec).chain(spec.absolute_paths.iter().cloned())
 }
 
-/// A warning if the job's account cannot reach a path that it is given. To most programs, such a path looks absent.
+/// A warning if the job's account cannot reach a path that it names. To most programs, such a path looks absent.
 pub(crate) fn access_warning(spec: &ExperimentSpec, confinement: &Confinement) -> Option<String> {
     let account = (confinement.account.as_ref()).filter(|_| confinement.container.is_none())?;
     let is_private = |path: &str| TEMPORARY.iter().any(|place| is_within(path, place));
-    let mut paths = given_to(spec)
+    let mut paths = named_by(spec)
         .filter(|path| !is_private(path))
         .take(MAX_PATHS);
     paths.find_map(|text| {
