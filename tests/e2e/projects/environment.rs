@@ -289,6 +289,17 @@ fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named(
         );
     }
 
+    // Only what the script reaches needs its imports.
+    std::fs::write(root.join("other.py"), "import absent_module").unwrap();
+    std::fs::write(root.join("main.py"), "try: import other\nexcept: pass").unwrap();
+    for (command, expected) in [
+        ("python train.py", "as in your environment"),
+        ("python main.py", "may not be your Python 3."),
+    ] {
+        let said = ran(&node, &root, command, &[("PATH", &path)]).said;
+        assert!(said.contains(expected), "{said}");
+    }
+
     let edit = "import tiny; open(tiny.__file__, 'a').write('# edited')";
     run(
         Command::new(place.join("bin/python")).args(["-c", edit]),

@@ -84,6 +84,8 @@ pub(super) struct Needs {
     pub(super) unsearched: BTreeSet<String>,
     /// Those that a file imports which is the command's, or in no directory of tests.
     pub(super) outside_tests: BTreeSet<String>,
+    /// Those of files that the command's scripts cannot reach.
+    pub(super) unreached: BTreeSet<String>,
     /// Those that the code has itself.
     pub(super) own: BTreeSet<String>,
 }
@@ -198,6 +200,9 @@ impl Code {
         if let Some(active) = &self.active {
             needs.take_shell_code(&shell_code(&self.start, &self.command), &active.python);
         }
+        if let Some(reached) = self.reached_from(&named, root).filter(|_| !runs_notebooks) {
+            needs.unreached = &needs.all - &reached;
+        }
         let is_searched = |module: &&String| {
             let has_it = |place: &PathBuf| {
                 let mut files = place
@@ -221,6 +226,33 @@ impl Code {
             .own
             .extend((!needs.is_vital(NOTEBOOKS)).then(|| NOTEBOOKS.to_owned()));
         needs
+    }
+
+    /// The modules that the command and its scripts import, also through the code's own. `None` if they may run any other file.
+    fn reached_from(&self, named: &BTreeSet<&PathBuf>, root: &Path) -> Option<BTreeSet<String>> {
+        let is_direct = self.command.first()?.contains("python")
+            && self
+                .command
+                .get(1)
+                .and_then(|word| self.script_named(word))
+                .is_some();
+        let mut reached = Needs::default();
+        let mut unread = Vec::from_iter(self.scripts.iter().take(MAX_FILES));
+        while is_direct && !reached.may_load_any() {
+            let is_reached = |script: &mut &PathBuf| {
+                let module = script.trim_prefix(root).with_extension("");
+                let mut names = module.iter().filter_map(|name| name.to_str());
+                named.contains(script) || names.any(|name| reached.all.contains(name))
+            };
+            let next = Vec::from_iter(unread.extract_if(.., is_reached));
+            if next.is_empty() {
+                return Some(reached.all);
+            }
+            for script in next {
+                reached.take(&text_of(script), false);
+            }
+        }
+        None
     }
 
     /// The directories that a script may add to `sys.path`. A line that names none may derive one from `__file__`.

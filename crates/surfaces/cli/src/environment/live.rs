@@ -164,24 +164,22 @@ pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
             let whole = describe_needed(&live, root)?;
             Ok(whole.or_else(describe_used(&live, root, |_| false)))
         }
-        Err(why) => Ok(python_alone(&needs, code)
+        Err(why) => Ok(python_alone(&needs, code, &why)
             .unwrap_or_else(|| Found::machine(format!("the node's own: {why}")))),
     }
 }
 
-/// The version of the active environment's Python, or else any, for a script that needs no package.
-fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
+/// The version of the active environment's Python, or else any, for a script that needs no package. One that does gets the node's.
+fn python_alone(needs: &Needs, code: &Code, why: &str) -> Option<Found> {
     let active = code
         .active
         .as_ref()
         .filter(|active| code.interpreter.is_none() && active.is_started)?;
     let mut live = ask(&needs.all, Some(&active.python), code).ok()?; // It does not run here either.
-    if live
-        .missing
-        .iter()
-        .any(|module| !needs.own.contains(module))
-    {
-        return None;
+    let is_needed = |name: &String| !needs.own.contains(name) && !needs.unreached.contains(name);
+    if live.missing.iter().any(is_needed) {
+        let python = format!("its Python may not be your Python {}", live.python);
+        return Some(Found::machine(format!("the node's own: {why}; {python}")));
     }
     live.packages.clear();
     live.conda = false;
