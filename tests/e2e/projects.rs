@@ -1,6 +1,7 @@
 //! An ordinary project behaves under `muster run` as it does in its checkout.
 
 mod absolute_paths;
+mod aliases;
 mod computed_names;
 mod curves;
 mod daily;

@@ -282,6 +282,7 @@ impl<'a> Scan<'a> {
         warnings.extend(self.shared_memory_warning(&request.command));
         warnings.extend(self.node_output_warning(request));
         warnings.extend(self.parameter_warning(request));
+        warnings.extend(self.option_alias_warning(&request.command));
         warnings.extend(self.git_settings_warning());
         warnings
     }

@@ -1,4 +1,6 @@
-//! Parameters that are recorded although the code has another value for them, and nothing passes them to it.
+//! Parameters that are recorded although the code may use another value.
+
+use std::collections::BTreeMap;
 
 use api::SubmitRequest;
 
@@ -49,7 +51,43 @@ fn is_contradicted(code: &str, name: &str, value: &str) -> bool {
         && !code.lines().any(has_value)
 }
 
+/// The names of each option that the code declares for argparse or Click.
+fn declared_options(code: &str) -> Vec<Vec<&str>> {
+    let calls = ["add_argument(", "option("].map(|call| code.split(call).skip(1));
+    let names_of = |call| {
+        let literals =
+            str::split(call, ',').map(|name| name.trim().trim_start_matches(['"', '\'']));
+        let names = literals.take_while(|name| name.starts_with('-'));
+        Vec::from_iter(names.filter_map(|name| name.split(['"', '\'']).next()))
+    };
+    Vec::from_iter(calls.into_iter().flatten().map(names_of))
+}
+
+/// The declaration that has this name, or else the only one that it abbreviates.
+fn declaration_of(name: &str, declared: &[Vec<&str>]) -> Option<usize> {
+    let is_abridged = |full: &&str| name.starts_with("--") && full.starts_with(name);
+    let mut abridged = (0..declared.len()).filter(|at| declared[*at].iter().any(is_abridged));
+    let exact = declared.iter().position(|names| names.contains(&name));
+    exact.or_else(|| abridged.next().filter(|_| abridged.next().is_none()))
+}
+
 impl Scan<'_> {
+    /// Each name becomes a parameter, although the program keeps only the last value.
+    pub(super) fn option_alias_warning(&self, command: &[String]) -> Option<String> {
+        let words = command.iter().filter_map(|word| word.split('=').next());
+        let given = Vec::from_iter(words.filter(|word| word.starts_with('-')));
+        given.get(1)?;
+        let code = Vec::from_iter(self.files.iter().map(|file| source_of(file).1)).join("\n");
+        let declared = declared_options(&code);
+        let mut first_names = BTreeMap::new();
+        given.into_iter().find_map(|name| {
+            let first = *first_names.entry(declaration_of(name, &declared)?).or_insert(name);
+            (first != name).then(|| format!(
+                "{first} and {name} are one option, so the recorded parameter of the first may be unused, also in a clone; give only one"
+            ))
+        })
+    }
+
     pub(super) fn parameter_warning(&self, request: &SubmitRequest) -> Option<String> {
         request.parameters.first()?;
         let values = request.variables.iter().map(|(_, value)| value);
