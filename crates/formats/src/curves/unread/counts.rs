@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{GROUPS, MAX_SHAPES, has_unit, is_counter, is_success, names_no_result};
+use super::MAX_SHAPES;
+use super::scan::{GROUPS, has_unit, is_counter, is_success, names_no_result};
 use crate::curves::names::{is_among, parts};
 use crate::curves::text::compiled;
 

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{MAX_SHAPES, is_counter, is_success};
+use super::MAX_SHAPES;
+use super::scan::{is_counter, is_success};
 use crate::curves::names::{is_result, parts};
 use crate::curves::text::compiled;
 
