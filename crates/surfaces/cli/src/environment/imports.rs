@@ -203,19 +203,7 @@ impl Code {
         if let Some(reached) = self.reached_from(&named, root).filter(|_| !runs_notebooks) {
             needs.unreached = &needs.all - &reached;
         }
-        let is_searched = |module: &&String| {
-            let has_it = |place: &PathBuf| {
-                let mut files = place
-                    .join(module)
-                    .read_dir()
-                    .into_iter()
-                    .flatten()
-                    .flatten();
-                place.join(format!("{module}.py")).is_file()
-                    || files.any(|file| Self::is_script(&file.path()))
-            };
-            searched.iter().any(has_it)
-        };
+        let is_searched = |module: &&String| searched.iter().any(|place| has_module(place, module));
         let outside = BTreeSet::from_iter(needs.vital.iter().filter(is_searched).cloned());
         needs.unsearched = &needs.vital - &outside;
         let inside = self.own_modules(root).into_iter().map(str::to_owned);
@@ -296,6 +284,12 @@ impl Code {
             .filter_map(|name| name.to_str())
             .collect()
     }
+}
+
+fn has_module(directory: &Path, module: &str) -> bool {
+    let entries = directory.join(module).read_dir().into_iter().flatten();
+    directory.join(format!("{module}.py")).is_file()
+        || entries.flatten().any(|file| Code::is_script(&file.path()))
 }
 
 /// Empty if the file is too large, or was removed after its capture.
