@@ -5,8 +5,11 @@
 //! 0      0.52        0.41        00:01
 //! ```
 
+mod layout;
+
 use std::collections::HashSet;
 
+use self::layout::Layout;
 use super::names::{is_among, is_result, is_split, parts};
 use super::steps::Position;
 use super::tables::position;
@@ -36,6 +39,9 @@ pub(super) enum Row {
 pub(super) struct Columns {
     /// The lower-case names of the last header.
     names: Vec<String>,
+    layout: Layout,
+    /// The last row had a fraction.
+    has_fractions: bool,
     /// The count of the last row, and its distance from the one before.
     last: Option<(u32, u32)>,
     /// Programs print a growing table again after each epoch.
@@ -49,13 +55,37 @@ pub(super) struct Columns {
 }
 
 impl Columns {
+    /// Whether the line has the two cells of a box, but belongs to a table.
+    pub(super) fn claims(&self, line: &str) -> bool {
+        line.starts_with('|')
+            && line.len() <= MAX_LINE_BYTES
+            && (self.names.len() == 2
+                && cells(line)
+                    .first()
+                    .is_some_and(|cell| count(cell).is_some())
+                || Layout::of_header(line).is_some())
+    }
+
     /// Whether a row may follow.
     pub(super) const fn is_open(&self) -> bool {
         !self.names.is_empty() || self.follows_summary_header
     }
 
     pub(super) fn read(&mut self, line: &str) -> Row {
-        let row = self.row_of(line);
+        let is_candidate = line.len() <= MAX_LINE_BYTES && !line.contains("%|");
+        let header = is_candidate.then(|| Layout::of_header(line)).flatten();
+        let line = &*self.layout.plain(line);
+        let row = match header {
+            Some((layout, names)) => {
+                if names != self.names {
+                    self.printed.clear();
+                }
+                (self.layout, self.names, self.last) = (layout, names, None);
+                Row::Part
+            }
+            None if is_candidate => self.row_of(line),
+            None => Row::Other,
+        };
         self.is_adjacent = !matches!(row, Row::Other);
         if !self.names.is_empty() && line.contains(char::is_alphanumeric) {
             self.follows_other_header = !self.is_adjacent && self.is_other_header(line);
@@ -108,19 +138,9 @@ impl Columns {
     }
 
     fn row_of(&mut self, line: &str) -> Row {
-        let start = line.trim_start_matches(|letter| letter == ' ' || BORDERS.contains(&letter));
-        if line.len() > MAX_LINE_BYTES || line.contains("%|") {
-            return Row::Other;
-        }
-        if start.starts_with(char::is_alphabetic)
-            && let Some(names) = header(&start.to_lowercase())
-        {
-            if names != self.names {
-                self.printed.clear();
-            }
-            (self.names, self.last) = (names, None);
-            return Row::Part;
-        }
+        // A star marks the best row.
+        let start =
+            line.trim_start_matches(|letter| " *".contains(letter) || BORDERS.contains(&letter));
         // The rows of scikit-learn's report are classes.
         if line.contains("f1-score") {
             self.names.clear();
@@ -143,6 +163,7 @@ impl Columns {
         if cells.len() > self.names.len() && cells[self.names.len()..].iter().all(is_remark) {
             cells.truncate(self.names.len());
         }
+        let has_fraction = cells.iter().any(|cell| cell.contains('.'));
         // A name shows an ordinary line, such as `3 loss 0.5`.
         let has_name = cells.iter().any(|cell| is_result(&cell.to_lowercase()));
         let Some(first) = cells
@@ -151,9 +172,12 @@ impl Columns {
             .and_then(|cell| count(cell))
         else {
             // As in a row for the `best` epoch, or for epoch -1.
-            let has_values = cells.len() == self.names.len()
-                && cells[1..].iter().all(|cell| cell.parse::<f64>().is_ok());
-            return if self.is_adjacent && has_values && !has_name {
+            let is_number = |cell: &&&str| cell.parse::<f64>().is_ok();
+            let numbers = cells.iter().rev().take_while(is_number).count();
+            let has_values = cells.len() == self.names.len() && numbers + 1 >= cells.len();
+            // Or it has a prefix that the header lacks.
+            let ends_in_row = numbers >= self.names.len() && has_fraction;
+            return if (self.is_adjacent && has_values || ends_in_row) && !has_name {
                 Row::Unclear
             } else {
                 Row::Other
@@ -162,8 +186,11 @@ impl Columns {
         let is_numeric = cells
             .get(1)
             .is_some_and(|cell| cell.trim_end_matches(',').parse::<f64>().is_ok());
+        // After fractions, a row of whole numbers is rather that of a confusion matrix.
+        let is_alike = !self.follows_other_header && (has_fraction || !self.has_fractions);
         match self.values_of(&cells) {
-            Some(row) if self.is_adjacent || self.is_next(first) && !self.follows_other_header => {
+            Some(row) if self.is_adjacent || self.is_next(first) && is_alike => {
+                self.has_fractions = has_fraction;
                 let before = self.last.map_or(0, |(last, _)| last);
                 self.last = Some((first, first.saturating_sub(before)));
                 let is_new = self.printed.len() == MAX_ROWS || self.printed.insert(cells.join(" "));

@@ -121,7 +121,7 @@ pub(super) fn has_named_fraction(line: &[u8]) -> bool {
 /// Whether a line without the name of a result has numbers that are worth comparing with those of later lines.
 pub(super) fn may_have_unknown_result(line: &[u8]) -> bool {
     static AFTER_WORD: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"(?i-u)[a-z][ \t]+-?\d+\.\d+(?:e-?\d+)?(?:[\s,;|]|$)|[a-z]:? \d+ ?(?:/|of|out of) ?\d+\r?$|^(?:epoch|episode|generation) \d+\b.*[a-z][ :=]+\d")
+        Regex::new(r"(?i-u)[a-z][ \t]+-?\d+\.\d+(?:e-?\d+)?(?:[\s,;|]|$)|[a-z][ :=]+0,\d\d|[a-z]:? \d+ ?(?:/|of|out of) ?\d+\r?$|^(?:epoch|episode|generation) \d+\b.*[a-z][ :=]+\d")
             .expect("the tests compile it")
     });
     has_named_fraction(line) || AFTER_WORD.is_match(line)

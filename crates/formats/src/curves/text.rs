@@ -201,7 +201,12 @@ impl TextCurves {
     }
 
     fn read_any(&mut self, line: &str) -> Vec<Scalar> {
-        match self.boxes.read(line) {
+        let is_of_table = self.columns.claims(line);
+        match if is_of_table {
+            Read::Other
+        } else {
+            self.boxes.read(line)
+        } {
             Read::Other => match self.columns.read(line) {
                 Row::Other => self.read_line(line),
                 Row::Part => Vec::new(),

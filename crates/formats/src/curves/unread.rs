@@ -35,6 +35,8 @@ static GLUED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)((?:^|[ ,;|])(?:f1|[a-z_]+))(\d+\.\d{3,})\b((?u:[^._])|$)"));
 /// As in `agreement...0.535`.
 static DOTS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])\.\.+(\d)"));
+/// As in `perte 0,52`.
+static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([ :=]0),(\d\d)"));
 /// As in `('loss', 0.5)`.
 static PAIR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(\('[^']+'),"));
 /// It repeats results that other lines report, or is a layer of a printed model.
@@ -224,6 +226,7 @@ fn with_separate_numbers(line: &str) -> String {
     let plain = JOINED.replace_all(&plain, "$1 $2");
     let plain = GLUED.replace_all(&plain, "$1 $2$3");
     let plain = DOTS.replace_all(&plain, "$1: $2");
+    let plain = DECIMAL_COMMA.replace_all(&plain, "$1.$2");
     PAIR.replace_all(&plain, "$1:").into_owned()
 }
 

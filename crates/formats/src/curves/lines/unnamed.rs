@@ -51,11 +51,17 @@ fn row(line: &[u8]) -> Option<(f64, bool, usize)> {
     let text = std::str::from_utf8(line).ok()?; // Other bytes are no numbers.
     let tensor = text.strip_prefix("tensor(");
     let text = tensor.map_or(Some(text), |rest| rest.split([',', ')']).next())?;
+    let labelled = text
+        .strip_prefix('[')
+        .filter(|rest| rest.starts_with(char::is_alphabetic));
+    let text = labelled
+        .and_then(|rest| rest.split_once("] "))
+        .map_or(text, |(_, rest)| rest);
     let mut cells = text
         .split([' ', '\t', '\r', ',', '|'])
         .map(|cell| cell.trim_matches(['[', ']', '(', ')', '%']))
         .filter(|cell| !["", "-"].contains(cell) && !is_duration(cell));
-    let first = cells.next()?;
+    let first = cells.next()?.trim_end_matches(':').split('/').next()?;
     let number = first.parse().ok()?; // Most lines start with a word.
 
     let cells = Vec::from_iter(cells);
@@ -94,6 +100,9 @@ mod tests {
             ("0m 1s (- 3m 2s) (N00 3%) 1.5", true),
             ("0m 7s (N000 33%) 0.5123 Yang / Chinese ✓", true),
             ("N 0.5 saved to a file", true),
+            ("[N/8] 0.25", true),
+            ("[GAN] N 0.5 0.25", true),
+            ("N: 0.25", true),
             ("N", false),
         ] {
             let mut metrics = LineMetrics::default();

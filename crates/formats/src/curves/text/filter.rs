@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::{COUNTER, compiled};
-use crate::curves::names::{is_evaluation, is_result, parts};
+use crate::curves::names::{is_evaluation, is_result, is_split, parts};
 
 /// Longer lines are data or settings, unless they start with a counter.
 const MAX_LINE_BYTES: usize = 1_000;
@@ -82,11 +82,19 @@ impl Filter {
             let lower = line.to_ascii_lowercase();
             !line.contains('.') && parts(&lower).last().is_some_and(is_result)
         };
+        // Without a colon, only a split tells a name from a remark such as `Computing loss`.
+        let is_label = || {
+            let start = line
+                .split_once(' ')
+                .filter(|(_, rest)| !rest.contains([' ', ':', '=']));
+            line.ends_with(':')
+                || start.is_some_and(|(word, _)| is_split(&word.to_ascii_lowercase()))
+        };
         if PLACE.is_match(line) {
             Self::Source
         } else if line.ends_with("est iteration is:") || line.ends_with("est iteration:") {
             Self::Best
-        } else if line.ends_with(':') && line.len() <= MAX_START_BYTES && is_name() {
+        } else if line.len() <= MAX_START_BYTES && is_label() && is_name() {
             Self::ValueOf(line.to_owned())
         } else {
             Self::Any

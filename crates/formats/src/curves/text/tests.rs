@@ -6,6 +6,7 @@ mod names;
 mod phrasings;
 mod prefixes;
 mod rounds;
+mod tables;
 
 use super::*;
 
