@@ -6,6 +6,7 @@ use crate::capture::Capture;
 
 const MAX_FILE_BYTES: u64 = 64 << 10;
 const MAX_WARNINGS: usize = 5;
+const MIN_KEY_BYTES: usize = 16;
 /// A part of the name ends in one, as in `APIKEY` but not in `KEYPOINTS` or `MAX_TOKENS`.
 const CREDENTIAL_WORDS: [&str; 9] = [
     "TOKEN",
@@ -37,8 +38,7 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
 
 /// Whether a file of this name commonly holds credentials. Other settings have too many harmless `token`s and `key`s.
 fn may_hold_credentials(name: &str) -> bool {
-    const WORDS: &str =
-        "env envrc netrc pypirc kaggle secret secrets credentials pem key rsa ecdsa ed25519";
+    const WORDS: &str = "env envrc netrc pgpass pypirc token kaggle secret secrets credentials pem key rsa ecdsa ed25519";
     const EXTENSIONS: &str = "env json yaml yml toml ini cfg conf txt pem key";
     const HARMLESS: &str = "example sample template dist pub";
     let words = Vec::from_iter(name.split(['.', '_', '-']));
@@ -49,11 +49,30 @@ fn may_hold_credentials(name: &str) -> bool {
     (has(WORDS) || words.starts_with(&["service", "account"])) && is_of_settings && !has(HARMLESS)
 }
 
-/// The names of the credentials that have a value in `text`, which has lines or JSON of names and values.
-fn credentials_in(text: &str) -> Vec<&str> {
+/// Whether a value is long and random, as keys are under any name.
+fn is_key(value: &str) -> bool {
+    let is_random = |part: &str| {
+        part.len() >= MIN_KEY_BYTES
+            && part.contains(char::is_numeric)
+            && part.contains(char::is_alphabetic)
+    };
+    !value.starts_with(['/', '.', '~'])
+        && value
+            .split(|letter: char| !letter.is_ascii_alphanumeric())
+            .any(is_random)
+}
+
+/// The names of the credentials that have a value in the file `path`, which has lines or JSON of names and values.
+fn credentials_in<'a>(path: &str, text: &'a str) -> Vec<&'a str> {
     if text.contains("PRIVATE KEY-----") {
         return vec!["a private key"];
+    } else if path.ends_with("pgpass") && text.contains(':') {
+        return vec!["a password"];
+    } else if !text.trim().contains([' ', '\n', '=', ':']) && is_key(text) {
+        return vec!["a key"];
     }
+    let name = path.rsplit('/').next().unwrap_or(path);
+    let has_only_secrets = name.contains("secret") || name.contains("credential");
     let lines = text.lines().map(str::trim);
     let lines = lines.filter(|line| !line.starts_with('#'));
     let fields = lines
@@ -67,9 +86,13 @@ fn credentials_in(text: &str) -> Vec<&str> {
         fields.map(|(name, value)| [name, value].map(|text| text.trim_matches([' ', '"', '\''])));
     fields
         .filter(|[name, value]| {
-            !value.is_empty()
-                && !value.starts_with('$')
-                && is_credential(&name.to_uppercase(), value)
+            let name = name.to_uppercase();
+            let last = name.rsplit(['_', '-']).next().unwrap_or_default();
+            let is_secret = has_only_secrets
+                || is_credential(&name, value)
+                || ["PASS", "PW", "PWD", "AUTH", "WEBHOOK"].contains(&last)
+                || is_key(value);
+            is_secret && !value.is_empty() && !value.starts_with('$')
         })
         .map(|[name, _]| name)
         .collect()
@@ -96,7 +119,7 @@ pub(in super::super) fn credential_warnings(code: &Capture, prefix: &str) -> Vec
     };
     let warning_of = |path: &str| {
         let text = formats::text::read(&code.root.join(path)).unwrap_or_default(); // Then it has no credentials.
-        let names = credentials_in(&text);
+        let names = credentials_in(path, &text);
         (!names.is_empty()).then(|| {
             format!(
                 "{prefix}{path} is submitted with {}, which others can then read; add it to {lists}, and use `--secret`",
