@@ -341,6 +341,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
         ".cache/clf.joblib",
         ".cache/run/1/a/lm.arpa",
         "~/.cache/study/runs/a/index.faiss",
+        "~/.cache/huggingface/hub/tuned/model.pt",
         ".ipynb_checkpoints/net.pt",
         "study/.cache/tuned.safetensors",
         "$TMPDIR/.local/share/t/emb.vec",
@@ -351,6 +352,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let of_tools = [
         ".cache/matplotlib/fonts.json",
         ".mypy_cache/3.11/os.data.json",
+        "~/.cache/huggingface/hub/models--a/model.pt",
         "~/.cache/torch/kernels/abs_arch8.0_nvrtc12",
         "$TMPDIR/.config/mlflow/telemetry.json",
         "bert/.cache/huggingface/download/model.bin.metadata",
@@ -367,7 +369,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
     assert_eq!(
         (own.map(is_named), of_tools.map(is_named)),
-        ([true; 11], [false; 7]),
+        ([true; 12], [false; 8]),
         "{page}"
     );
 }
@@ -469,5 +471,21 @@ fn code_that_lists_the_directory_above_the_checkout_gets_a_warning() {
         let said = ran(&node, &root, "--env-mode none true t.py", &[]).said;
         let has_warning = said.contains("lists the directory above");
         assert_eq!(has_warning, is_warned, "{code}: {said}");
+    }
+}
+
+#[test]
+fn a_listing_may_select_an_extension_without_its_dot() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for condition in [
+        "f.endswith(('png', 'npy'))",
+        "f.split('.')[-1] == 'npy'",
+        "Path(f).suffix[1:] in ('npy', 'npz')",
+    ] {
+        let code = format!("[f for f in os.listdir('.') if {condition}]");
+        let files = [("t.py", &*code), (".gitignore", "*.npy"), ("s1.npy", "1")];
+        let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
+        assert!(said.contains("--include s1.npy"), "{code}: {said}");
     }
 }

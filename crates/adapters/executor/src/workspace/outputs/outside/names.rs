@@ -169,11 +169,13 @@ pub(in crate::workspace::outputs) fn may_be_own_model(path: &str) -> bool {
     is_surely_model(path) && !is_download(path)
 }
 
-/// The names of downloads in `torch.hub` end in a hash, as in `resnet18-f37072fd.pth`.
+/// The names of downloads in `torch.hub` end in a hash, as in `resnet18-f37072fd.pth`. Hugging Face's are below `models--NAME`.
 pub(super) fn is_saved_among_downloads(path: &str) -> bool {
     let is_hash = |word: &str| word.len() >= 6 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_in_hub = ["/torch/hub", "/torch/hub/checkpoints"].contains(&directory_of(path));
-    is_in_hub && is_surely_model(path) && !path.split(['-', '_', '.']).any(is_hash)
+    let is_own = is_in_hub && !path.split(['-', '_', '.']).any(is_hash)
+        || path.starts_with("/huggingface/hub/") && !path.contains("--");
+    is_own && is_surely_model(path)
 }
 
 fn is_download(path: &str) -> bool {

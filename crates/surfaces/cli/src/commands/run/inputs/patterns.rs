@@ -151,6 +151,9 @@ pub(super) fn is_filter(line: &str) -> bool {
 /// The globs for the names that a condition selects by their start, a part or an extension. Its quotes are single.
 pub(super) fn patterns_of_filter(line: &str) -> Vec<String> {
     let parts = Vec::from_iter(line.split('\''));
+    let tests_end = ["endswith(", "suffix", "splitext(", "split('.'"]
+        .iter()
+        .any(|call| line.contains(call));
     let patterns = parts.windows(3).step_by(2).filter_map(|around| {
         let [before, text, after] = [around[0], around[1], around[2]];
         let is_wanted = !line.contains("not ") && text.contains(char::is_alphanumeric);
@@ -159,6 +162,13 @@ pub(super) fn patterns_of_filter(line: &str) -> Vec<String> {
             is_wanted.then(|| format!("{text}*"))
         } else if ending > Some(0) {
             Some(format!("*{}", text.trim_start_matches('*')))
+        } else if is_wanted
+            && tests_end
+            && text.len() <= 4
+            && text.chars().all(char::is_alphanumeric)
+            && !after.starts_with(" in ")
+        {
+            Some(format!("*{text}"))
         } else {
             (is_wanted && after.starts_with(" in ")).then(|| format!("*{text}*"))
         }
