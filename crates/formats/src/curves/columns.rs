@@ -40,8 +40,8 @@ pub(super) struct Columns {
     /// The lower-case names of the last header.
     names: Vec<String>,
     layout: Layout,
-    /// The last row had a fraction.
-    has_fractions: bool,
+    /// How many cells of the last row were fractions.
+    fractions: usize,
     /// The count of the last row, and its distance from the one before.
     last: Option<(u32, u32)>,
     /// Programs print a growing table again after each epoch.
@@ -163,7 +163,7 @@ impl Columns {
         if cells.len() > self.names.len() && cells[self.names.len()..].iter().all(is_remark) {
             cells.truncate(self.names.len());
         }
-        let has_fraction = cells.iter().any(|cell| cell.contains('.'));
+        let fractions = cells.iter().filter(|cell| cell.contains('.')).count();
         // A name shows an ordinary line, such as `3 loss 0.5`.
         let has_name = cells.iter().any(|cell| is_result(&cell.to_lowercase()));
         let Some(first) = cells
@@ -176,7 +176,7 @@ impl Columns {
             let numbers = cells.iter().rev().take_while(is_number).count();
             let has_values = cells.len() == self.names.len() && numbers + 1 >= cells.len();
             // Or it has a prefix that the header lacks.
-            let ends_in_row = numbers >= self.names.len() && has_fraction;
+            let ends_in_row = numbers >= self.names.len() && fractions > 0;
             return if (self.is_adjacent && has_values || ends_in_row) && !has_name {
                 Row::Unclear
             } else {
@@ -187,10 +187,10 @@ impl Columns {
             .get(1)
             .is_some_and(|cell| cell.trim_end_matches(',').parse::<f64>().is_ok());
         // After fractions, a row of whole numbers is rather that of a confusion matrix.
-        let is_alike = !self.follows_other_header && (has_fraction || !self.has_fractions);
+        let is_alike = !self.follows_other_header && (fractions > 0 || self.fractions == 0);
         match self.values_of(&cells) {
             Some(row) if self.is_adjacent || self.is_next(first) && is_alike => {
-                self.has_fractions = has_fraction;
+                self.fractions = fractions;
                 let before = self.last.map_or(0, |(last, _)| last);
                 self.last = Some((first, first.saturating_sub(before)));
                 let is_new = self.printed.len() == MAX_ROWS || self.printed.insert(cells.join(" "));

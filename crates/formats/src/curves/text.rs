@@ -201,12 +201,8 @@ impl TextCurves {
     }
 
     fn read_any(&mut self, line: &str) -> Vec<Scalar> {
-        let is_of_table = self.columns.claims(line);
-        match if is_of_table {
-            Read::Other
-        } else {
-            self.boxes.read(line)
-        } {
+        let of_box = (!self.columns.claims(line)).then(|| self.boxes.read(line));
+        match of_box.unwrap_or(Read::Other) {
             Read::Other => match self.columns.read(line) {
                 Row::Other => self.read_line(line),
                 Row::Part => Vec::new(),
