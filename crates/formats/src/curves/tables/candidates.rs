@@ -368,8 +368,12 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
         let is_first_of_log = column == 0
             && (has_loss || !name.is_empty())
             && (is_named_like_log(path) || is_named_like_result(path));
+        // As the names of checkpoints do.
+        let names_step = |text: &str| may_count(text) && text.contains(char::is_numeric);
+        let [first, second] = [&rows[0], &rows[1]].map(|row| row.text(column));
         (may_count(name) || is_first_of_log)
             && rows.is_sorted_by(|a, b| a.number(column) < b.number(column))
+            || names_step(first) && names_step(second) && first != second
     });
     let is_series = has_counter || is_history(path);
     Vec::from_iter(header.cells().filter(|_| is_series).map(str::to_owned))
@@ -453,6 +457,7 @@ mod tests {
             ("history.csv", "Epoche;Verlust\n", "#;0,#", "Verlust"),
             ("log.txt", "轮次 损失\n", "# 0.#", "损失"),
             ("stats.jsonl", "", r#"{"Loss/G": {"mean": 0.@}}"#, "Loss/G"),
+            ("val.csv", "checkpoint,dice\n", "epoch_#.pt,0.#", "dice"),
             ("grid.csv", "epochs,lr\n", "#,0.#", ""),
             ("assd.txt", "", "0.#", "assd"),
             ("results.txt", "", "0.#,0.5,0.5", ""),

@@ -11,7 +11,7 @@ use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|^it\b|batch|update|episode|game|round|generation|^gen\b)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|^it\b|batch|update|episode|game|round|generation|^gen\b)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?)[ \t]*\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.

@@ -148,6 +148,12 @@ static SAMPLE: LazyLock<Regex> = LazyLock::new(|| {
         r#"\b(?:pred|predict(?:ed|ion)|sample|generated|guess|output|text)(?: str(?:ing)?| text| word)? ?[:=] *(?:'[^']*'|"[^"]*"|[a-z ]+[,|])"#,
     )
 });
+/// A remark with the results of an earlier epoch or step, which are not those of the line's own counter.
+static OF_PREVIOUS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"[(\[](?:prev|previous|prior|last) (?:epoch|step|iter|iteration)(?: [0-9]+)?[:,] *[a-z][^)\]]*[)\]]",
+    )
+});
 /// The name of a run, as in `run=dev` and `test_run_3`.
 static RUN_NAME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -387,6 +393,7 @@ pub(super) fn simplified(line: &str) -> String {
         without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line)).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = line.replace(" sec(s)", " sec |");
+    let line = OF_PREVIOUS.replace_all(&line, "|");
     let line = LEADING_SPLIT.replace(&line, "$1[$2]");
     let line = TRAINING_LOGGER.replace_all(&line, "|");
     let line = ABBREVIATION.replace_all(&line, "$1 ");

@@ -18,6 +18,7 @@ fn warnings(form: &str) -> Vec<String> {
 const UNREAD: &[(&str, &str)] = &[
     ("epoch N val loss 0.5 -> 0.4", "0.5, 0.4"),
     ("epoch N val loss 0.5k", "0.5"),
+    ("epoch N loss 0.5 (previous epoch: val_loss=0.4N)", "0.41"),
     ("Époque N : perte 0,5N", "0.52"),
     ("It: N, Loss: 0.5, Lambda_1: 0.6N, beta: 0.9", "0.62"),
     ("epoch N val loss 0.5, acc 9/10", "9, 10"),

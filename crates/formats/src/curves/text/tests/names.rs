@@ -30,6 +30,10 @@ fn a_field_with_a_split_is_a_result_beside_a_counter() {
             "epoch 1\nloss 1.5e-01. error 35.00%. misses: 6",
             "loss@1=0.15 error@1=35",
         ),
+        (
+            "Epoch 2: train_loss=0.25 (prev epoch 1: val_loss=0.5)",
+            "train_loss@2=0.25",
+        ),
         ("train: 0.8, valid: 0.2", ""),
     ] {
         assert_eq!(read(line), expected);
