@@ -342,6 +342,8 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
         ".cache/run/1/a/lm.arpa",
         "~/.cache/study/runs/a/index.faiss",
         "~/.cache/huggingface/hub/tuned/model.pt",
+        "~/.cache/huggingface/mine/1/clf.joblib",
+        "~/.cache/pip/x/tuned.pkl",
         ".ipynb_checkpoints/net.pt",
         "study/.cache/tuned.safetensors",
         "$TMPDIR/.local/share/t/emb.vec",
@@ -369,7 +371,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
     assert_eq!(
         (own.map(is_named), of_tools.map(is_named)),
-        ([true; 12], [false; 8]),
+        ([true; 14], [false; 8]),
         "{page}"
     );
 }

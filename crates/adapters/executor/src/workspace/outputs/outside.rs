@@ -314,7 +314,8 @@ impl Selection {
             let is_shallow = path.matches('/').count() <= MAX_OWN_CACHE_DEPTH;
             is_trained_model(path)
                 || is_saved_among_downloads(path)
-                || may_be_own_model(path) && (path.contains("/model.") || name != HOME_CACHE)
+                || may_be_own_model(path)
+                    && (is_shallow || path.contains("/model.") || name != HOME_CACHE)
                 || is_shallow && is_named_like_result(path)
                 || (is_shallow || name.ends_with(".cache"))
                     && may_be_own(path)

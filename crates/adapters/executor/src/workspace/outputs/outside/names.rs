@@ -66,8 +66,11 @@ const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric tr
     .txt .jsonl .xlsx .png .jpg .svg .pdf";
 /// Files of these formats may be results too, unless a path has one of [`TOOLS`].
 const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
-const TOOLS: &str = "CACHEDIR.TAG pyvenv.cfg go-build pre-commit ms-playwright flashinfer vllm/ matplotlib triton torch/kernels/ torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
+const TOOLS: &str = "CACHEDIR.TAG pyvenv.cfg go-build pre-commit ms-playwright flashinfer vllm/ matplotlib triton torch/kernels/ torchinductor torchelastic torch_extensions jupyter ipython wandb clearml conda mamba \
     poetry virtualenv Ultralytics keras.json mlflow/telemetry /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
+/// The directories of Hugging Face's libraries. People save their own beside them.
+const OF_HUGGING_FACE: &str =
+    "hub download datasets modules xet assets metrics evaluate transformers accelerate trackio";
 
 pub(super) fn directory_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(directory, _)| directory)
@@ -140,7 +143,11 @@ pub(super) fn is_table(path: &str) -> bool {
 }
 
 pub(super) fn is_of_tool(path: &str) -> bool {
-    TOOLS.split(' ').any(|tool| path.contains(tool))
+    let is_of_hugging_face = path.split_once("huggingface/").is_some_and(|(_, inside)| {
+        let mut known = OF_HUGGING_FACE.split(' ');
+        !inside.contains('/') || known.any(|name| inside.starts_with(name))
+    });
+    is_of_hugging_face || TOOLS.split(' ').any(|tool| path.contains(tool))
 }
 
 /// Whether a file in a hidden or scratch directory may be a result. People give such names to their own directories too.
