@@ -20,10 +20,6 @@ pub(super) fn read(lines: &str) -> String {
 #[test]
 fn results_get_the_counter_of_their_line() {
     for (lines, expected) in [
-        (
-            "step:\t100\tloss: 0.5\nstep\t200\tloss\t0.25",
-            "loss@100=0.5 loss@200=0.25",
-        ),
         ("iter 40: loss 2.31, took 12.5ms, mfu 3.2%", "loss@40=2.31"),
         (
             "step 1,000: train loss 4.5, val loss nan",

@@ -64,3 +64,9 @@ fn a_value_may_stand_below_its_name() {
     let text = "epoch 1\nValidation accuracy\n0.5\nComputing loss\n0.25";
     assert_eq!(read(text), "validation_accuracy@1=0.5");
 }
+
+#[test]
+fn tabs_may_separate_a_counter_from_its_number() {
+    let text = "step:\t100\tloss: 0.5\nstep\t200\tloss\t0.25";
+    assert_eq!(read(text), "loss@100=0.5 loss@200=0.25");
+}
