@@ -23,19 +23,9 @@ static JOINED: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!("{root}{names}")).expect("the pattern is valid")
 });
 
-/// Code that deletes everything in `$TMPDIR`, as batch scripts do at their end.
-static EMPTIES_TEMPORARY: LazyLock<Regex> = LazyLock::new(|| {
-    let whole = r#"TMPDIR[:?}"'\])]*(?:/\*|/?"?(?:[\s,;]|$))"#;
-    Regex::new(&format!(
-        r"\brm(?:tree)?\b.*{whole}|{whole}.*(?:-delete|\brm\b)"
-    ))
-    .expect("the pattern is valid")
-});
-
 /// The fixed start of each absolute path in `text`, such as `/scratch/run-` for `f"/scratch/run-{seed}/model.pt"`.
 ///
 /// It errs towards too many: a URL's path in quotes counts too. Paths in system directories are left out.
-/// Code that empties `$TMPDIR` gives `/var/tmp`, because a job that does not name it finds mount points for its entries there.
 pub fn starts_in(text: &str) -> impl Iterator<Item = String> {
     let literals = LITERAL.captures_iter(text).flat_map(|found| {
         let path = found.get(1).or(found.get(2)).map_or("", |one| one.as_str());
@@ -47,8 +37,7 @@ pub fn starts_in(text: &str) -> impl Iterator<Item = String> {
         let names = found[1].split(['"', '\'']).skip(1).step_by(2);
         String::from_iter(names.flat_map(|name| ["/", name]))
     });
-    let temporary = (EMPTIES_TEMPORARY.is_match(text)).then(|| "/var/tmp".to_owned());
-    literals.chain(joined).chain(temporary).filter(|path| {
+    literals.chain(joined).filter(|path| {
         let top = path.split('/').nth(1).unwrap_or_default();
         !top.is_empty() && !SYSTEM_DIRECTORIES.contains(&top)
     })
@@ -70,8 +59,6 @@ mod tests {
             ("/données/été", "/données/été"),
             ("join(os.sep, 'scratch', 'runs', name)", "/scratch/runs"),
             ("Path(\"/\") / \"scratch\" / user", "/scratch"),
-            ("rmtree(environ['TMPDIR'])", "/var/tmp"),
-            ("rm -r $TMPDIR/a; ls $TMPDIR/c", ""),
             ("https://example.org/a/b ../data a/b $HOME/c ~/d", ""),
             ("x = a / b + c /2; root + '/' + 'data'", ""),
             ("#!/bin/sh\ncat /proc/cpuinfo > /dev/null", ""),

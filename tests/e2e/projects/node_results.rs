@@ -144,6 +144,7 @@ fn a_job_without_its_own_tmp_can_empty_its_temporary_directory() {
     for code in [
         "rm -rf \"${TMPDIR:?}\"/*",
         "find $TMPDIR -mindepth 1 -delete",
+        "scratch=$TMPDIR\nrm -rf ${scratch:?}/*",
     ] {
         let root = checkout(&lab, &[("t.sh", &format!("{code} && echo empty"))]);
         assert_eq!(ran(&node, &root, "sh t.sh", &[]).log, "empty\n", "{code}");

@@ -10,7 +10,7 @@
 use std::fs::{DirEntry, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
-use std::os::unix::fs::{MetadataExt as _, lchown, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
@@ -97,49 +97,57 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
         overlay::mount_inputs(own.data_mounts, work, temporary)?;
     }
     let workspace = own.workspace.map(File::open).transpose()?;
-    if let Some(hidden) = &confinement.hidden {
-        hide(Path::new(hidden), confinement, own)?;
-    }
     let parent = own
         .temporary
         .filter(|temporary| !confinement.is_apart && temporary.join(PARENT_MARK).exists());
-    if let Some((temporary, place)) = parent.zip(Path::new(WORKSPACE_PATH).parent()) {
-        own_parent(temporary, place)?;
+    let layers = parent.map(overlay::temporary_layers).transpose()?;
+    if let Some(hidden) = &confinement.hidden {
+        hide(Path::new(hidden), confinement, own)?;
+    }
+    if let Some((temporary, layers)) = parent.zip(layers) {
+        own_parent(temporary, &layers, own.data_mounts)?;
     }
     workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))
 }
 
-/// Mounts the job's temporary directory at `place`, so that new files in `..` are its own. The node's entries stay visible there.
-fn own_parent(temporary: &Path, place: &Path) -> io::Result<()> {
-    let mut shared = Vec::new();
-    for entry in std::fs::read_dir(place)? {
-        let path = entry?.path();
+/// Sends new files in `..` to the job's temporary directory. The node's entries there stay shared.
+///
+/// With an overlay, the mount points are no entries of `$TMPDIR`, so the job can empty that.
+fn own_parent(temporary: &Path, layers: &[File; 2], inputs: &[DataMount]) -> io::Result<()> {
+    let place = (Path::new(WORKSPACE_PATH).parent()).expect("the working tree is not the root");
+    let open = |path: &Path| {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        match rustix::fs::open(&path, flags, Mode::empty()) {
-            Ok(file) => shared.push((File::from(file), path)),
+        rustix::fs::open(path, flags, Mode::empty()).map(File::from)
+    };
+    let mut shown = Vec::new();
+    for entry in std::fs::read_dir(place)? {
+        let entry = entry?;
+        // The job's inputs and output directories take precedence.
+        match open(&temporary.join(entry.file_name())).or_else(|_| open(&entry.path())) {
+            Ok(file) => shown.push((file, entry.path())),
             Err(Errno::NOENT) => {} // It was deleted meanwhile.
             Err(error) => return Err(error.into()),
         }
     }
+    for path in inputs
+        .iter()
+        .filter_map(|one| one.place.strip_prefix("../"))
+    {
+        shown.push((open(&temporary.join(path))?, place.join(path)));
+    }
 
-    let owner = temporary.metadata()?.uid();
-    bind(&File::open(temporary)?, place)?;
-    for (file, path) in shared {
-        // The job's inputs and output directories take precedence.
-        if path == Path::new(WORKSPACE_PATH) || path.symlink_metadata().is_ok() {
+    if overlay::mount_temporary(layers, place).is_err() {
+        // Without overlayfs, only a job that has something beside its checkout gets its own.
+        let mut entries = std::fs::read_dir(temporary)?.flatten();
+        return match entries.any(|entry| !entry.file_name().as_encoded_bytes().starts_with(b".")) {
+            true => bind(&File::open(temporary)?, place),
+            false => Ok(()),
+        };
+    }
+    for (file, path) in shown {
+        if path == Path::new(WORKSPACE_PATH) || path.is_symlink() {
             continue;
         }
-        let kind = file.metadata()?.file_type();
-        if kind.is_symlink() {
-            rustix::fs::symlink(&*rustix::fs::readlinkat(&file, "", Vec::new())?, &path)?;
-            continue;
-        }
-        match kind.is_dir() {
-            true => std::fs::create_dir(&path)?,
-            false => drop(File::create_new(&path)?),
-        }
-        // In `$TMPDIR` the job sees the empty mount point, and may use its name.
-        lchown(&path, Some(owner), None)?;
         match bind(&file, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {} // The same.
             bound => bound?,

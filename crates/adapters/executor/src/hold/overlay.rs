@@ -28,7 +28,22 @@ pub(super) fn layers(lower: &Path) -> io::Result<[File; 2]> {
 }
 
 /// Shows `lower` at `path`, so that changes go to `upper`.
-pub(super) fn mount(lower: &File, [upper, work]: &[File; 2], path: &Path) -> io::Result<()> {
+pub(super) fn mount(lower: &File, layers: &[File; 2], path: &Path) -> io::Result<()> {
+    mount_with(lower, layers, path, "")
+}
+
+/// The layers that make the job's temporary directory the upper one.
+pub(super) fn temporary_layers(temporary: &Path) -> io::Result<[File; 2]> {
+    let work = create_directory(&temporary.with_file_name("overlays/parent"))?;
+    Ok([File::open(temporary)?, work])
+}
+
+/// Covers `path` with those layers. It never syncs, because unmounting would otherwise flush the whole file system after each job.
+pub(super) fn mount_temporary(layers: &[File; 2], path: &Path) -> io::Result<()> {
+    mount_with(&File::open(path)?, layers, path, ",volatile")
+}
+
+fn mount_with(lower: &File, [upper, work]: &[File; 2], path: &Path, more: &str) -> io::Result<()> {
     std::fs::create_dir_all(path)?;
     let [lower, upper, work] = [lower, upper, work].map(path_of);
     // The node reads the upper layer, so it must hold whole files at their own paths, whatever the kernel's defaults are.
@@ -36,7 +51,7 @@ pub(super) fn mount(lower: &File, [upper, work]: &[File; 2], path: &Path) -> io:
         true => "index=off,metacopy=off,redirect_dir=off",
         false => "index=off,userxattr",
     };
-    let options = format!("lowerdir={lower},upperdir={upper},workdir={work},{features}");
+    let options = format!("lowerdir={lower},upperdir={upper},workdir={work},{features}{more}");
     let mount = Mount::builder()
         .fstype("overlay")
         .data(&options)
