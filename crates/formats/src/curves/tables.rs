@@ -8,6 +8,7 @@ mod gaps;
 mod groups;
 mod header;
 mod numbers;
+mod numeric;
 mod rows;
 mod settings;
 mod skipped;

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::rows::{Format, is_object_line};
-use super::{TRAINER_STATE, binary, header};
+use super::{TRAINER_STATE, binary, header, numeric};
 use crate::curves::lines::LineMetrics;
 use crate::curves::names::{is_among, is_result, is_split, parts};
 use crate::curves::text::compiled;
@@ -126,7 +126,7 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
     let results = BTreeSet::from_iter(results);
     let ways: [fn(&str, &str) -> BTreeSet<String>; 4] = [
         series_in_any_format,
-        series_in_rows,
+        numeric::series_in,
         series_below_header,
         series_without_header,
     ];
@@ -161,71 +161,6 @@ fn series_below_header(path: &str, text: &str) -> BTreeSet<String> {
         is_among(stem_and_extension(path).1, "txt dat tab tex html") && resembles_log(path, text);
     let results = words.filter(|word| is_table && is_result(&word.to_ascii_lowercase()));
     results.map(str::to_owned).collect()
-}
-
-/// The results of a log whose rows or JSON lines have only numbers, with or without a counter.
-fn series_in_rows(path: &str, text: &str) -> BTreeSet<String> {
-    const COUNTERS: &str = "epoch step iter iteration episode";
-    let is_row = |line: &&str| {
-        let mut cells = line.split([' ', '\t', ',', ';', '|']);
-        let has_fraction = line.contains('.') || line.contains(',') && line.contains(';');
-        has_fraction && cells.all(|cell| cell.is_empty() || cell.parse::<f64>().is_ok())
-    };
-    let lines = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()));
-    let table = (lines.array_windows()).find(|[_, first, next]| is_row(first) && is_row(next));
-    let names = match table {
-        Some([header, ..]) => {
-            let delimiter = (['\t', ',', ';', '|'].into_iter()).find(|one| header.contains(*one));
-            let cells = header.split(delimiter.unwrap_or(' '));
-            Vec::from_iter(cells.map(|cell| cell.trim_matches([' ', '#', '"']).to_owned()))
-        }
-        None => {
-            let has_text = |line: &str| line.contains(": \"") || line.contains(":\"");
-            let objects = (lines.iter()).filter(|line| is_object_line(line) && !has_text(line));
-            repeated(objects.flat_map(|line| {
-                BTreeSet::from_iter(line.split('"').skip(1).step_by(2).map(str::to_owned))
-            }))
-        }
-    };
-
-    // Whatever is measured by epoch or step may be a result. In a log, the first column may count them in any language.
-    let count = |line: &str| {
-        line.split([' ', '\t', ',', ';'])
-            .next()?
-            .parse::<u64>()
-            .ok()
-    }; // Or it is no count.
-    let is_counted = table.is_some_and(|[header, first, next]| {
-        header.contains(char::is_alphabetic)
-            && !is_row(header)
-            && count(first).is_some()
-            && count(first) < count(next)
-    });
-    let first = (names.first().cloned())
-        .filter(|name| is_counted && !name.is_empty() && is_named_like_log(path));
-    let is_counter = |name: &String| {
-        is_among(&name.to_ascii_lowercase(), COUNTERS) || first.as_ref() == Some(name)
-    };
-    if names.iter().any(is_counter) {
-        return BTreeSet::from_iter(
-            names
-                .into_iter()
-                .filter(|name| !is_counter(name) && !name.is_empty()),
-        );
-    }
-
-    // Rows may also be classes or samples, whose results have neither a loss nor a split.
-    let (stem, extension) = stem_and_extension(path);
-    let is_of_training = |name: &str| {
-        let name = name.to_ascii_lowercase();
-        parts(&name).any(|part| is_split(part) || is_among(part, "loss log logs progress"))
-    };
-    let is_log = extension == "log" || is_of_training(stem) && is_named_like_log(path);
-    let results = names.into_iter().filter(|name| {
-        is_result(&name.to_ascii_lowercase())
-            && (is_log || is_of_training(name) && is_named_like_log(path))
-    });
-    results.collect()
 }
 
 /// The name of a log that has only numbers, and whose rows start with a rising count. It stands for the unnamed columns.
@@ -287,7 +222,7 @@ pub(super) fn may_count(name: &str) -> bool {
     stems.iter().any(|stem| name.contains(stem))
 }
 
-fn repeated(names: impl Iterator<Item = String>) -> Vec<String> {
+pub(super) fn repeated(names: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     names.filter(|name| !seen.insert(name.clone())).collect()
 }
