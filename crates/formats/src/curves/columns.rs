@@ -88,7 +88,10 @@ impl Columns {
         };
         self.is_adjacent = !matches!(row, Row::Other);
         if !self.names.is_empty() && line.contains(char::is_alphanumeric) {
-            self.follows_other_header = !self.is_adjacent && self.is_other_header(line);
+            // pandas prints the name of its index on a line of its own, below the header.
+            let is_index_name = self.follows_other_header && !line.trim().contains(' ');
+            self.follows_other_header =
+                !self.is_adjacent && (is_index_name || self.is_other_header(line));
         }
         match !self.is_adjacent && self.is_row_of_summary(line) {
             true => Row::Unclear,
@@ -106,10 +109,12 @@ impl Columns {
                 || ["best", "sav", "improv"]
                     .iter()
                     .any(|word| lower.contains(word)));
+        // The columns of a matrix are numbered.
+        let is_numbered = cells.len() > 2 && cells[1..].iter().all(|cell| count(cell).is_some());
+        let is_name =
+            |cell: &&str| cell.starts_with(char::is_alphabetic) && !cell.contains([':', '=']);
         (cells.len()..=cells.len() + 1).contains(&self.names.len())
-            && cells
-                .iter()
-                .all(|cell| cell.starts_with(char::is_alphabetic) && !cell.contains([':', '=']))
+            && (is_numbered || cells.iter().all(is_name))
             && !is_message
     }
 

@@ -33,13 +33,9 @@ impl Layout {
             has_commas: lower[at..].contains(',') && !lower[at..].contains(BORDERS),
         };
         let text = layout.with_borders(&line[at..]).to_lowercase();
-        // After other text, only aligned words are a header. A prefix does not end in a plain word.
+        // After other text, only aligned words are a header.
         let is_aligned = text.contains(BORDERS) || text.trim_end().contains("  ");
-        let has_level = ["INFO", "DEBUG"]
-            .iter()
-            .any(|level| prefix.ends_with(level));
-        let is_header = prefix.is_empty()
-            || is_aligned && (has_level || !prefix.ends_with(char::is_alphabetic));
+        let is_header = prefix.is_empty() || is_aligned && !is_column(prefix);
         Some((layout, header(&text).filter(|_| is_header)?))
     }
 
@@ -73,4 +69,11 @@ impl Layout {
         }
         Some(rest)
     }
+}
+
+/// Whether the text before a counter is rather the name of another column, such as `model` or `| fold`, than a prefix.
+fn is_column(prefix: &str) -> bool {
+    let is_plain =
+        |letter: char| letter.is_alphabetic() || " _".contains(letter) || BORDERS.contains(&letter);
+    prefix.chars().all(is_plain) && !["INFO", "DEBUG"].iter().any(|level| prefix.contains(level))
 }

@@ -11,6 +11,7 @@ fn rows_are_read_after_the_prefix_of_a_logger() {
         "2027-01-05 10:00:0N ",
         "10:00 | INFO     | train:fit:N - ",
         "trainer: ",
+        "10:00:0N trainer ",
     ] {
         for lines in [
             ["epoch   loss", "    1   0.5", "    2   0.25"],
@@ -46,6 +47,7 @@ fn rows_may_have_marks_borders_or_commas() {
 fn a_row_that_gives_no_point_gets_a_warning() {
     for (rest, expected) in [
         ("Confusion matrix\nrow_0\n2  722  82", 2),
+        ("Confusion matrix\ncol_0  0  1\nrow_0\n2  0.75  0.25", 2),
         ("rank 0 > 2  0.25  0.75", 2),
     ] {
         let text = format!("epoch  loss  acc\n1  0.5  0.25\n{rest}");
