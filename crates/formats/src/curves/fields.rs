@@ -47,9 +47,10 @@ impl Fields {
     }
 }
 
-/// `3`, `3.0`, `3/100`, `1,000` or `1e+06`.
+/// `3`, `3.0`, `3/100`, `1,000`, `1.5k`, `2M` or `1e+06`.
 fn step_of(text: &str) -> Option<i64> {
     let text = text.split('/').next()?.replace([',', '_'], "");
+    let text = text.replace(['k', 'K'], "e3").replace('M', "e6");
     text.parse()
         .or_else(|_| {
             text.parse::<f64>()

@@ -30,6 +30,7 @@ pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES, is_of_k
 use self::headings::Headings;
 use self::mentions::{Mention, Mentions};
 use self::position::{COUNTER, Counters, take_counters};
+pub(super) use self::simplify::numbers::plain_number;
 use self::simplify::simplified;
 pub(super) use self::simplify::{without_other_numbers, without_remarks};
 use self::values::{Reported, values_in};
@@ -385,9 +386,7 @@ impl TextCurves {
         }
 
         let phase = phase_of(&words, &values);
-        let step = self
-            .step_of(own, phase, counters.is_global)
-            .filter(|_| fraction.is_none());
+        let step = self.step_of(counters, phase).filter(|_| fraction.is_none());
         self.curves.has_fraction = fraction.is_some();
         words.extend(match (own.step, own.epoch) {
             (Some(_), _) => Some("step".to_owned()),
@@ -442,7 +441,8 @@ impl TextCurves {
         scalars
     }
 
-    fn step_of(&mut self, own: Position, phase: Phase, is_global: bool) -> Option<i64> {
+    fn step_of(&mut self, counters: &Counters, phase: Phase) -> Option<i64> {
+        let own = counters.own;
         if let Some(epoch) = self.bars.epoch_of(own, self.epoch) {
             return Some(epoch);
         }
@@ -458,7 +458,8 @@ impl TextCurves {
             ..own
         };
         // Finished progress bars without an epoch all show the same count.
-        if position.epoch.is_none() && bars::is_finished(own) && self.step.is_none() {
+        let is_bar = bars::is_finished(own) && !counters.is_named;
+        if position.epoch.is_none() && is_bar && self.step.is_none() {
             return None;
         }
         if own == Position::default()
@@ -478,15 +479,10 @@ impl TextCurves {
             self.evaluates_by_steps.get_or_insert(true);
         }
         let step = self.steps.of_phase(position, phase);
-        let step = if is_global { own.step } else { step };
+        let step = if counters.is_global { own.step } else { step };
         self.step = step.filter(|_| own.step.is_some()).or(self.step);
         step.or(self.step)
     }
-}
-
-/// A number without the separators of its digits.
-pub(super) fn plain_number(text: &str) -> String {
-    simplify::numbers::plain(&format!(" {text}")).split_off(1)
 }
 
 /// The counters in the text before a dict.

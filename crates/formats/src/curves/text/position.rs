@@ -10,9 +10,11 @@ use crate::curves::names::{is_among, is_result, may_have_result, parts};
 use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|^it\b|batch|update|episode|game|round|generation|^gen\b)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?)[ \t]*\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
-    )
+    let name = r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|^it\b|batch|update|episode|game|round|generation|^gen\b)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?)[ \t]*\[? *";
+    let count = r"\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+";
+    compiled(&format!(
+        r"{name}(?<value>{count})(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>{count}))?"
+    ))
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
 static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
@@ -27,6 +29,8 @@ pub(super) struct Counters {
     pub(super) is_setting: bool,
     /// The step is stated to count through all epochs.
     pub(super) is_global: bool,
+    /// The line calls its counter a step or an iteration, unlike a progress bar.
+    pub(super) is_named: bool,
     /// An epoch such as 1.5.
     pub(super) fraction: Option<f64>,
     /// The 5 of `epoch 2/5`.
@@ -54,7 +58,7 @@ pub(super) fn epoch_length(line: &str) -> Option<i64> {
 pub(super) fn take_counters(line: &str) -> (Counters, String) {
     let mut fraction = None;
     let (mut position, mut is_setting, mut is_global) = (Position::default(), false, false);
-    let (mut round, mut epoch_total) = (None, None);
+    let (mut round, mut epoch_total, mut is_named) = (None, None, false);
     let rest = COUNTER.replace_all(line, |found: &Captures<'_>| {
         let (name, value, total) = (
             &found["name"],
@@ -79,6 +83,7 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
             is_setting = total.is_none() && !found["sign"].is_empty();
         } else if position.step.is_none() || name.starts_with("global") && !is_global {
             is_global = name.starts_with("global");
+            is_named = is_among(name, "step iter iteration");
             (position.step, position.total) = (value, total.filter(|_| !is_global));
         }
         format!(
@@ -101,6 +106,7 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
             own: position,
             is_setting,
             is_global,
+            is_named,
             fraction,
             epochs: epoch_total.filter(|_| round.is_none()),
         },

@@ -1,4 +1,5 @@
 mod alone;
+mod counts;
 mod first_values;
 mod ignored;
 mod mentions;

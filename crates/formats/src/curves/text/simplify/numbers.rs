@@ -17,7 +17,7 @@ static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[ \t:=]
 /// The separator of `2'934`, or a narrow space in its place. A plain space is certain only as in `step 1 000` and `step 1 500 loss`.
 static DIGIT_SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter|iteration|batch|update|episode|epoch)[ :=]+[0-9]+) (0[0-9]{2})(?-u:\b)|((?:step|iter|iteration)[ :=]+[0-9]{1,3}) ([0-9]{3}(?:: | \| | loss))",
+        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter|iteration|batch|update|episode|epoch)[ :=]+(?:[0-9]+ ?/ ?)?[0-9]+) (0[0-9]{2})(?-u:\b)|((?:step|iter|iteration)[ :=]+[0-9]{1,3}) ([0-9]{3}(?:: | \| | loss))",
     )
 });
 /// `1.5 x 10^-3`.
@@ -29,13 +29,24 @@ static MULTIPLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"([0-9])万|((?:step|iter|iteration)[ :=]+[0-9]+) ?[x*×] ?1(0+)(?-u:\b)")
 });
 
+/// `step 4 million` and `step 2 k |`.
+static SPELLED_MULTIPLE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)((?:step|iter|iteration)[ :=]+[0-9.]+) (?:(m)illion\b|(k)( ?[|,]| loss))")
+});
+
+/// A number without the separators of its digits.
+pub(in crate::curves) fn plain_number(text: &str) -> String {
+    plain(&format!(" {text}")).split_off(1)
+}
+
 /// Removes separators of digits, and writes powers of ten with `e`.
 pub(in crate::curves::text) fn plain(line: &str) -> String {
     let with_exponent = |found: &Captures<'_>| match found.get(1) {
         Some(digit) => format!("{}e4", digit.as_str()),
         None => format!("{}e{}", &found[2], found[3].len()),
     };
-    let mut line = MULTIPLE.replace_all(line, with_exponent).into_owned();
+    let line = SPELLED_MULTIPLE.replace_all(line, "$1$2$3$4");
+    let mut line = MULTIPLE.replace_all(&line, with_exponent).into_owned();
     while DIGIT_SEPARATOR.is_match(&line) {
         line = DIGIT_SEPARATOR
             .replace_all(&line, "$1$2$3$4$5$6")
