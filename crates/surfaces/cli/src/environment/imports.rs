@@ -85,7 +85,7 @@ pub(super) struct Needs {
     /// Those that a file imports which is the command's, or in no directory of tests.
     pub(super) outside_tests: BTreeSet<String>,
     /// Those of files that the command's scripts cannot reach.
-    pub(super) unreached: BTreeSet<String>,
+    unreached: BTreeSet<String>,
     /// Those that the code has itself.
     pub(super) own: BTreeSet<String>,
 }
@@ -98,6 +98,11 @@ impl Needs {
     /// What is imported inside of something else may be one of several ways.
     pub(super) fn is_vital(&self, module: &str) -> bool {
         self.vital.contains(module)
+    }
+
+    /// Whether the command may import a module that the code does not have itself.
+    pub(super) fn is_from_outside(&self, module: &str) -> bool {
+        !self.own.contains(module) && !self.unreached.contains(module)
     }
 
     /// `begins`: the command begins with this text.

@@ -176,8 +176,7 @@ fn python_alone(needs: &Needs, code: &Code, why: &str) -> Option<Found> {
         .as_ref()
         .filter(|active| code.interpreter.is_none() && active.is_started)?;
     let mut live = ask(&needs.all, Some(&active.python), code).ok()?; // It does not run here either.
-    let is_needed = |name: &String| !needs.own.contains(name) && !needs.unreached.contains(name);
-    if live.missing.iter().any(is_needed) {
+    if live.missing.iter().any(|name| needs.is_from_outside(name)) {
         let python = format!("its Python may not be your Python {}", live.python);
         return Some(Found::machine(format!("the node's own: {why}; {python}")));
     }
@@ -219,7 +218,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
     let may_load = live.is_dedicated() && !live.packages.is_empty() && needs.may_load_any();
     let is_used = live.packages.iter().any(|package| package.used) || !live.unpackaged.is_empty();
     if !is_used && !is_named && !may_load {
-        let missing = live.missing.iter().find(|name| !needs.own.contains(*name));
+        let missing = live.missing.iter().find(|name| needs.is_from_outside(name));
         return Err(missing.map_or_else(
             || "the code imports only the standard library".to_owned(),
             |name| lacks(name),
