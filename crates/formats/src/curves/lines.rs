@@ -209,7 +209,6 @@ impl LineMetrics {
     }
 
     fn read_whole(&mut self, line: Line<'_>) -> bool {
-        self.unnamed.see(line.text.as_bytes());
         self.trial_count += super::hydra::trial_starts(line.text.as_bytes()).count();
         let known = self.found.len();
         let is_valid = self.read_points(line);
@@ -219,6 +218,10 @@ impl LineMetrics {
             self.text.unread.has_results = true;
         }
         let points = &self.found[known..];
+        match points.is_empty() {
+            true => self.unnamed.see(line.text.as_bytes()),
+            false => self.unnamed.see_point(),
+        }
         let best_form = points.iter().map(|(_, form)| *form).max();
         let own = points
             .iter()

@@ -340,10 +340,7 @@ impl Console {
             .sources
             .lightning_warning(self.lines.shown_by_lightning())
             .or_else(|| self.sources.overwritten_warning(self.lines.overwritten()));
-        let of_rows = self
-            .lines
-            .unnamed_warning()
-            .filter(|_| !self.points.has_curve);
+        let of_rows = self.lines.unnamed_warning(self.points.has_curve);
         let unread = of_bars.or(of_rows).filter(|_| self.of_clients.is_empty());
         for line in self
             .record_hidden_curves(recorder)

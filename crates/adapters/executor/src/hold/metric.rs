@@ -138,8 +138,9 @@ impl RecordLines {
         self.metrics.shown_by_lightning()
     }
 
-    pub(super) fn unnamed_warning(&self) -> Option<String> {
-        let row = self.metrics.unnamed()?;
+    pub(super) fn unnamed_warning(&self, has_curve: bool) -> Option<String> {
+        let of_any = self.metrics.unnamed().filter(|_| !has_curve);
+        let row = of_any.or(self.metrics.unnamed_among_results())?;
         Some(format!(
             "warning: the numbers in `{row}` and lines like it have no names, so they give no curve; --metric-pattern can read them"
         ))

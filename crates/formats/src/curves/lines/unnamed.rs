@@ -13,11 +13,22 @@ pub(super) struct Unnamed {
     rows: usize,
     /// A row of the first series.
     pub(super) example: Option<String>,
+    /// A line has given a point since the previous row.
+    follows_point: bool,
+    /// How many rows of the current series came after a point.
+    rows_after_points: usize,
+    /// A row of the first series that alternates with results. Unlike a printed sample of the data, it is probably a result too.
+    pub(super) among_results: Option<String>,
 }
 
 impl Unnamed {
+    pub(super) const fn see_point(&mut self) {
+        self.follows_point = true;
+    }
+
+    /// Notes a line that gave no point.
     pub(super) fn see(&mut self, line: &[u8]) {
-        if self.example.is_some() || line.len() > MAX_LINE_BYTES {
+        if self.among_results.is_some() || line.len() > MAX_LINE_BYTES {
             return;
         }
         let Some((first, is_fraction, width)) = row(line) else {
@@ -36,8 +47,16 @@ impl Unnamed {
         } else {
             MIN_ROWS
         };
-        self.example =
-            (self.rows >= needed).then(|| String::from_utf8_lossy(line).trim().to_owned());
+        let follows_point = std::mem::take(&mut self.follows_point);
+        self.rows_after_points = match continues {
+            true => self.rows_after_points + usize::from(follows_point),
+            false => 0,
+        };
+        if self.rows >= needed {
+            let text = || String::from_utf8_lossy(line).trim().to_owned();
+            self.example.get_or_insert_with(text);
+            self.among_results = (self.rows_after_points + 1 >= MIN_ROWS).then(text);
+        }
     }
 }
 
@@ -116,6 +135,19 @@ mod tests {
                 }
             }
             assert_eq!(metrics.unnamed().is_some(), warns, "{form}");
+        }
+    }
+
+    #[test]
+    fn bare_numbers_between_results_get_a_warning() {
+        for (text, warns) in [
+            ("0.9\nstep 1 acc 0.1\n0.8\nstep 2 acc 0.2\n0.7", true),
+            ("0 1.5\n1 2.5\n2 0.5\nstep 1 acc 0.1\nstep 2 acc 0.2", false),
+            ("epoch  loss\n1  0.5\n2  0.4\n3  0.3\n4  0.2", false),
+        ] {
+            let mut metrics = LineMetrics::default();
+            metrics.read_text(text);
+            assert_eq!(metrics.unnamed_among_results().is_some(), warns, "{text}");
         }
     }
 }

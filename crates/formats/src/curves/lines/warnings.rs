@@ -116,6 +116,12 @@ impl LineMetrics {
         self.unnamed.example.as_deref()
     }
 
+    /// The same, if such rows alternate with results.
+    #[must_use]
+    pub fn unnamed_among_results(&self) -> Option<&str> {
+        self.unnamed.among_results.as_deref()
+    }
+
     pub(super) fn see_fractional_step(&mut self, step: Option<f64>) {
         if let Some(step) = step {
             self.unparsed.get_or_insert_with(|| {
