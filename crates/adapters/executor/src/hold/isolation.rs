@@ -113,7 +113,7 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
 /// Sends new files in `..` to the job's temporary directory. The node's entries there stay shared.
 ///
 /// With an overlay, the mount points are no entries of `$TMPDIR`, so the job can empty that.
-fn own_parent(temporary: &Path, layers: &[File; 2], inputs: &[DataMount]) -> io::Result<()> {
+fn own_parent(temporary: &Path, layers: &[File; 3], inputs: &[DataMount]) -> io::Result<()> {
     let place = (Path::new(WORKSPACE_PATH).parent()).expect("the working tree is not the root");
     let open = |path: &Path| {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;

@@ -29,6 +29,8 @@ const INPUT_WORDS: &str = "data dataset datasets dataloader dataloaders corpus v
 #[derive(Debug)]
 struct Watched {
     base: Rc<OwnedFd>,
+    /// Where the failed lookup is cached if the job sees `base` through an overlay.
+    lower: Option<Rc<OwnedFd>>,
     /// Relative to `base`.
     path: String,
     /// Relative to the start directory, as `--include` takes it.
@@ -50,11 +52,18 @@ enum Lookup {
 impl Watched {
     /// Never waits for the disk.
     fn lookup(&self) -> Lookup {
+        match (self.lookup_in(&self.base), &self.lower) {
+            (Lookup::NotCached, Some(lower)) => self.lookup_in(lower),
+            (lookup, _) => lookup,
+        }
+    }
+
+    fn lookup_in(&self, base: &OwnedFd) -> Lookup {
         let open = |path: &str| {
             let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
             let resolve = ResolveFlags::CACHED | ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
             (0..LOOKUP_TRIES)
-                .map(|_| openat2(&*self.base, path, flags, Mode::empty(), resolve).map(drop))
+                .map(|_| openat2(base, path, flags, Mode::empty(), resolve).map(drop))
                 .find(|result| *result != Err(Errno::AGAIN))
         };
         // The failed lookup of a directory does not show which of its files was wanted.
@@ -93,6 +102,7 @@ impl MissingInputs {
         let open = |path: PathBuf| beneath::open_directory(CWD, path).map(Rc::new);
         // The job sees its temporary directory above its working tree.
         let (work, above) = (open(directory.work())?, open(directory.temporary())?);
+        let lower = Rc::new(super::overlay::lookup_layer(&directory.temporary())?.into());
         let is_absent = |path: &&String| {
             plan.input_at(path)
                 .is_none_or(|(input, inside)| !input.join(inside).exists())
@@ -106,6 +116,7 @@ impl MissingInputs {
                 let beside = path.strip_prefix("../");
                 Watched {
                     base: Rc::clone(if beside.is_some() { &above } else { &work }),
+                    lower: beside.map(|_| Rc::clone(&lower)),
                     path: beside.unwrap_or(path).to_owned(),
                     name: from_start(&order.working_directory, path),
                     missed_at_ms: None,

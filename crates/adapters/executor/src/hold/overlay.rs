@@ -28,24 +28,32 @@ pub(super) fn layers(lower: &Path) -> io::Result<[File; 2]> {
 }
 
 /// Shows `lower` at `path`, so that changes go to `upper`.
-pub(super) fn mount(lower: &File, layers: &[File; 2], path: &Path) -> io::Result<()> {
-    mount_with(lower, layers, path, "")
+pub(super) fn mount(lower: &File, [upper, work]: &[File; 2], path: &Path) -> io::Result<()> {
+    mount_with(&path_of(lower), [upper, work], path, "")
 }
 
-/// The layers that make the job's temporary directory the upper one.
-pub(super) fn temporary_layers(temporary: &Path) -> io::Result<[File; 2]> {
+/// An empty layer below the job's temporary directory. Overlayfs caches failed lookups only in lower layers, so it shows what
+/// this job looked for in `..`.
+pub(super) fn lookup_layer(temporary: &Path) -> io::Result<File> {
+    create_directory(&temporary.with_file_name("overlays/lookups"))
+}
+
+/// That layer, and those that make the job's temporary directory the upper one.
+pub(super) fn temporary_layers(temporary: &Path) -> io::Result<[File; 3]> {
     let work = create_directory(&temporary.with_file_name("overlays/parent"))?;
-    Ok([File::open(temporary)?, work])
+    Ok([lookup_layer(temporary)?, File::open(temporary)?, work])
 }
 
 /// Covers `path` with those layers. It never syncs, because unmounting would otherwise flush the whole file system after each job.
-pub(super) fn mount_temporary(layers: &[File; 2], path: &Path) -> io::Result<()> {
-    mount_with(&File::open(path)?, layers, path, ",volatile")
+pub(super) fn mount_temporary([empty, upper, work]: &[File; 3], path: &Path) -> io::Result<()> {
+    let shared = File::open(path)?;
+    let lower = format!("{}:{}", path_of(empty), path_of(&shared));
+    mount_with(&lower, [upper, work], path, ",volatile")
 }
 
-fn mount_with(lower: &File, [upper, work]: &[File; 2], path: &Path, more: &str) -> io::Result<()> {
+fn mount_with(lower: &str, layers: [&File; 2], path: &Path, more: &str) -> io::Result<()> {
     std::fs::create_dir_all(path)?;
-    let [lower, upper, work] = [lower, upper, work].map(path_of);
+    let [upper, work] = layers.map(path_of);
     // The node reads the upper layer, so it must hold whole files at their own paths, whatever the kernel's defaults are.
     let features = match rustix::process::geteuid().is_root() {
         true => "index=off,metacopy=off,redirect_dir=off",
