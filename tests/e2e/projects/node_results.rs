@@ -246,6 +246,25 @@ fn a_model_in_tmp_is_kept_with_the_files_of_its_name_and_found_by_its_path() {
 }
 
 #[test]
+fn links_among_the_results_above_the_checkout_are_kept() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "up=..; mkdir -p $up/results/step_5; cd $up/results; echo 2 > step_5/e2.pt
+ln -s step_5/e2.pt best.pt; ln -s $PWD/step_5 latest; ln -s /etc/hosts other";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let listed = node.muster(&["get", &job.id, "--list"]).success();
+    assert!(listed.contains("other (a link that leads out"), "{listed}");
+
+    let to = lab.path().join("got");
+    let get = ["get", &job.id, "--to", to.to_str().unwrap()];
+    node.muster(&get).success();
+    for path in ["best.pt", "latest/e2.pt"] {
+        let text = fs::read_to_string(to.join("@tmp/results").join(path));
+        assert_eq!(text.unwrap(), "2\n", "{path}");
+    }
+}
+
+#[test]
 fn the_logs_beside_a_directory_of_checkpoints_are_kept() {
     let lab = Lab::new();
     let node = lab.one();

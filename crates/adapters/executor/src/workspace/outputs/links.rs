@@ -5,9 +5,68 @@ use std::path::{Component, Path, PathBuf};
 
 use types::link_stays_inside;
 
-use super::{LeftEntry, LeftKind, Selection};
+use super::outside::{HOME, is_surely_model};
+use super::walk::{Seen, Walk};
+use super::{LeftEntry, LeftKind, MAX_CANDIDATES, Selection};
+use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::os::beneath::open_start;
 
 impl Selection {
+    /// Keeps the links, such as `best.pt` or `latest`, in the directories from which `prefix` has kept files.
+    pub(super) fn add_links_among_results(
+        &mut self,
+        (temporary, below): (&Path, &str),
+        prefix: &str,
+        plan: &WorkspacePlan,
+    ) {
+        if !self.has_candidates_in(prefix) {
+            return;
+        }
+        let mut links = Vec::new();
+        let visit = |path: &str, seen| {
+            if let Seen::Entry(found) = seen
+                && matches!(found.kind, LeftKind::Symlink { .. })
+                && links.len() < MAX_CANDIDATES
+                && (prefix == HOME
+                    || !path.starts_with('.') && plan.input_at(&format!("../{path}")).is_none())
+            {
+                links.push((path.to_owned(), found));
+            }
+        };
+        // The job may have made it unreadable.
+        drop(open_start(temporary, below).and_then(|root| {
+            Walk::without_caches(visit)
+                .only_files(|_| false)
+                .tree(&root)
+        }));
+
+        // The job knows the directory by any of these paths.
+        let starts =
+            [temporary, Path::new("/tmp"), Path::new("/var/tmp")].map(|start| start.join(below));
+        for (inside, mut found) in links {
+            let path = format!("{prefix}{inside}");
+            let is_among_results = match inside.rsplit_once('/') {
+                Some((directory, _)) => self.has_candidates_in(&format!("{prefix}{directory}/")),
+                None => is_surely_model(&inside),
+            };
+            if is_among_results && !plan.baseline.contains(&found.fingerprint(&path)) {
+                if let LeftKind::Symlink { target } = &mut found.kind
+                    && let Some(relative) = from_its_place(&inside, target, &starts)
+                {
+                    *target = relative;
+                }
+                self.add(&path, Seen::Entry(found));
+            }
+        }
+    }
+
+    /// `directory` ends in a slash.
+    fn has_candidates_in(&self, directory: &str) -> bool {
+        let mut from = self.candidates.range(directory.to_owned()..);
+        from.next()
+            .is_some_and(|(path, _)| path.starts_with(directory))
+    }
+
     /// Names the targets that the selected paths do not cover, as with `--output best.pt` for a link to `epoch3.pt`.
     pub(super) fn name_unselected_targets(&mut self) {
         let mut lines = Vec::new();
@@ -24,14 +83,8 @@ impl Selection {
                 }
             }
             let resolved = resolved.to_string_lossy().into_owned();
-            let below = format!("{resolved}/");
-            let has_entries = self
-                .candidates
-                .range(below.clone()..)
-                .next()
-                .is_some_and(|(other, _)| other.starts_with(&below));
             let is_covered = resolved.is_empty()
-                || has_entries
+                || self.has_candidates_in(&format!("{resolved}/"))
                 || Path::new(&resolved)
                     .ancestors()
                     .any(|above| self.candidates.contains_key(&*above.to_string_lossy()));

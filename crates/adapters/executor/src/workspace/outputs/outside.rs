@@ -195,6 +195,7 @@ impl Selection {
                 others.push(path);
             }
         }
+        self.add_links_among_results((temporary, below), prefix, plan);
         let place = match prefix {
             HOME => "in ~, which is deleted",
             _ => "in /tmp or .., which are deleted",
