@@ -8,10 +8,12 @@ mod keras;
 mod lightning;
 mod overwritten;
 mod patterns;
+mod stacked;
 mod unnamed;
 mod warnings;
 mod wrapped;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 pub use self::buffer::LineBuffer;
@@ -101,6 +103,7 @@ pub struct LineMetrics {
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     overwritten: overwritten::Overwritten,
+    stacked: stacked::StackedBars,
     keras: keras::Keras,
     lightning: lightning::Lightning,
     unnamed: unnamed::Unnamed,
@@ -172,6 +175,7 @@ impl LineMetrics {
             && !has_marks
             && self.text.filter == Filter::Any
             && self.wrapped.is_none()
+            && self.stacked.is_empty()
             && !self.text.boxes.is_open()
             && !self.text.columns.is_open()
             && !self.overwritten.counts_epochs
@@ -210,34 +214,48 @@ impl LineMetrics {
 
     fn read_whole(&mut self, line: Line<'_>) -> bool {
         self.trial_count += super::hydra::trial_starts(line.text.as_bytes()).count();
+        let text = fields::without_escapes(line.text.trim_end());
+        let ended = self.stacked.advance(line, &text);
+        self.read_bars(ended);
         let known = self.found.len();
-        let is_valid = self.read_points(line);
+        let is_valid = self.read_points(line, text);
+        self.check_points(line.text, known);
+        is_valid
+    }
+
+    fn read_bars(&mut self, bars: Vec<String>) {
+        for bar in bars {
+            let known = self.found.len();
+            self.read_ordinary(&bar);
+            self.check_points(&bar, known);
+        }
+    }
+
+    /// Compares a line with its points, which follow the `known` ones.
+    fn check_points(&mut self, line: &str, known: usize) {
         for (point, _) in &self.found[known..] {
-            self.text.unread.see_rounding(line.text, point.value);
+            self.text.unread.see_rounding(line, point.value);
             self.text.unread.remarks.see_point(point.value);
             self.text.unread.has_results = true;
         }
         let points = &self.found[known..];
         match points.is_empty() {
-            true => self.unnamed.see(line.text.as_bytes()),
+            true => self.unnamed.see(line.as_bytes()),
             false => self.unnamed.see_point(),
         }
         let best_form = points.iter().map(|(_, form)| *form).max();
         let own = points
             .iter()
             .filter(|(point, form)| Some(*form) == best_form && point.tag != "epoch");
-        self.labels.see(
-            line.text,
-            &own.map(|(point, _)| point.tag.as_str()).collect(),
-        );
-        is_valid
+        let names = own.map(|(point, _)| point.tag.as_str());
+        self.labels.see(line, &names.collect());
     }
 
-    fn read_points(&mut self, line: Line<'_>) -> bool {
+    /// `text` is the line without its escape sequences.
+    fn read_points(&mut self, line: Line<'_>, text: Cow<'_, str>) -> bool {
         self.trainer.watch(line.text, true, line.at_ms);
         let redrawn = &mut self.redrawn[usize::from(line.is_stdout)];
         let previous = std::mem::take(redrawn);
-        let text = fields::without_escapes(line.text.trim_end());
         if self.patterns.is_empty() && line.is_stdout && self.trainer.read_summary(&text) {
             return true;
         }
@@ -274,18 +292,23 @@ impl LineMetrics {
                 &*text
             };
             self.overwritten.see_last(shown);
-            let shown = &*overwritten::after_backspaces(shown);
-            let scalars = self.text.read(shown);
-            let mut scalars = self.keras.settle(shown, scalars, self.text.has_counters());
-            for message in self.keras.messages_before(shown) {
-                scalars.extend(self.text.read(&message));
+            if !self.stacked.holds(shown, line.is_stdout) {
+                self.read_ordinary(&overwritten::after_backspaces(shown));
             }
-            self.found
-                .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
         } else if !self.has_only_patterns {
             self.replaced.see(&text, &[]);
         }
         true
+    }
+
+    fn read_ordinary(&mut self, line: &str) {
+        let scalars = self.text.read(line);
+        let mut scalars = self.keras.settle(line, scalars, self.text.has_counters());
+        for message in self.keras.messages_before(line) {
+            scalars.extend(self.text.read(&message));
+        }
+        self.found
+            .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
     }
 
     fn read_overwritten(&mut self, line: &str, next: &str) {
@@ -323,11 +346,14 @@ impl LineMetrics {
     /// Looks at text that no line break has ended yet, which may be a progress bar.
     pub fn peek(&mut self, text: &str, now_ms: u64) {
         self.trainer.watch(text, false, now_ms);
+        self.stacked.peek(text);
     }
 
     /// The points so far. Some wait up to a second for their step; `u64::MAX` takes those too.
     pub fn take(&mut self, now_ms: u64) -> Vec<(Scalar, Form)> {
         self.read_wrapped(now_ms);
+        let ended = self.stacked.take(now_ms);
+        self.read_bars(ended);
         for (values, step) in self.trainer.ready(now_ms) {
             // Counted points may get their steps from a saved history, which has the plain names.
             let values = match step {

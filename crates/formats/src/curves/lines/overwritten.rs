@@ -170,7 +170,7 @@ pub(super) mod tests {
         let mut metrics = LineMetrics::default();
         for line in text.split_inclusive(['\r', '\n']) {
             metrics.read(Line {
-                text: line.trim_end(),
+                text: line.trim_end_matches(['\r', '\n']),
                 is_stdout: true,
                 is_redrawn: line.ends_with('\r'),
                 at_ms: 0,

@@ -84,6 +84,7 @@ impl LineMetrics {
                 .chain(self.trainer_runs.warning())
                 .chain(estimate)
                 .chain(self.overwritten.warning())
+                .chain(self.stacked.warning())
                 .chain(counted)
                 .chain(self.has_counted_dicts.then(|| COUNTED_DICTS.to_owned()))
                 .chain(restarted)
