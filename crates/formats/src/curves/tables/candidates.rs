@@ -13,7 +13,8 @@ use crate::curves::text::compiled;
 use crate::table;
 
 /// Words in the names of logs. Other tables need a column that is named like a result.
-const LOG_NAMES: &str = "log logs metric metrics result results history progress summary stats scalars eval evaluation scores curve curves";
+const LOG_NAMES: &str = "log logs metric metrics result results history progress summary stats scalars eval evaluation scores curve curves \
+    historial historique resultados resultats verlauf ergebnisse";
 
 /// Further words in the names of text files that may be tables. Most other text files are samples or labels.
 const RUN_NAMES: &str = "run exp experiment trial fold seed training record records report out output performance epochs log result results";
@@ -75,7 +76,7 @@ pub fn may_hold_curves(path: &str) -> bool {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" | "out" => true,
         _ if is_rotated(path) => true,
         _ if binary::is_binary(path) => binary::may_be_log(path),
-        "txt" | "dat" | "tab" | "md" if is_named_like_result(path) => true,
+        "" | "txt" | "dat" | "tab" | "md" if is_named_like_result(path) => true,
         "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
         "json" if is_of_one_step(path) || path.ends_with(TRAINER_STATE) => true,
         "" | "txt" | "dat" | "tab" | "md" | "json" | "yaml" | "yml" | "toml" | "xml" | "html"
@@ -390,6 +391,8 @@ mod tests {
             ("gan.csv", "epoch,G,D\n", "#,0.#,0.5", "D G"),
             ("gan.jsonl", "", r#"{"step": @, "G": 0.@}"#, "G"),
             ("history.csv", "Epoche;Verlust\n", "#;0,#", "Verlust"),
+            ("historial.csv", "época,pérdida\n", "#,0.#", "pérdida"),
+            ("training", "epoch,loss\n", "#,0.#", "loss"),
             ("log.txt", "轮次 损失\n", "# 0.#", "损失"),
             ("stats.jsonl", "", r#"{"Loss/G": {"mean": 0.@}}"#, "Loss/G"),
             ("val.csv", "checkpoint,dice\n", "epoch_#.pt,0.#", "dice"),

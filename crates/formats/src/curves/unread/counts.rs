@@ -10,8 +10,11 @@ use super::scan::{GROUPS, has_unit, is_counter, is_success, names_no_result};
 use crate::curves::names::{is_among, parts};
 use crate::curves::text::compiled;
 
+/// These may follow the name of a counter.
+const INDEX_WORDS: &str = "i id idx index no nr num number count done left";
+
 static FIELD: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b([a-z][a-z_]+)(?: ?[:=] ?| )(\d+)(?:[ \t,;|]|\r?$)"));
+    LazyLock::new(|| compiled(r"(?-u)\b([a-z][a-z_]+|r)(?: ?[:=] ?| )(\d+)(?:[ \t,;|]|\r?$)"));
 
 #[derive(Debug, Default)]
 pub(super) struct Counts {
@@ -28,10 +31,8 @@ impl Counts {
         FIELD.captures_iter(line).find_map(|found| {
             let (name, text) = (found.get(1)?.as_str(), found.get(2)?);
             let value = text.as_str().parse().ok()?;
-            let counts =
-                |part: &str| is_counter(part.trim_end_matches('s')) || is_among(part, GROUPS);
             if used.contains(&value)
-                || parts(name).any(counts)
+                || is_of_counter(name)
                 || names_no_result(name, false, &line[..text.start()])
                 || has_unit(&line[text.end()..])
             {
@@ -43,6 +44,14 @@ impl Counts {
             is_result.then_some(text.as_str())
         })
     }
+}
+
+/// As `batch_idx` and `num_steps` are, unlike `ep_len`.
+fn is_of_counter(name: &str) -> bool {
+    let words = parts(name).filter(|part| !is_among(part, INDEX_WORDS));
+    words
+        .last()
+        .is_some_and(|last| is_counter(last.trim_end_matches('s')) || is_among(last, GROUPS))
 }
 
 #[cfg(test)]

@@ -89,6 +89,7 @@ pub(super) fn scan<'a>(
             continue;
         }
         let (before, after) = (&line[..whole.start()], &line[whole.end()..]);
+        name = name.or_else(|| after_condition(before, unused.len()));
         let is_in_ratio = before.ends_with('/') || after.starts_with('/');
         let is_fraction =
             !text.bytes().all(|byte| byte.is_ascii_digit()) || is_percentage(before, after);
@@ -197,6 +198,19 @@ fn after_verb(token: &str, before: &str, unused: usize) -> Option<OpenName> {
     (is_among(token, "is was") && starts_with_result()).then(|| OpenName {
         first: unused,
         ..OpenName::default()
+    })
+}
+
+/// In `accuracy (eps=8/255): 0.7`, the settings in brackets do not end the name.
+fn after_condition(before: &str, unused: usize) -> Option<OpenName> {
+    let inside = (before.trim_end_matches([' ', ':', '='])).strip_suffix([')', ']'])?;
+    let (start, _) = inside.rsplit_once(['(', '['])?;
+    let name = start.trim_end().rsplit([' ', '\t', ',', '|']).next()?;
+    (is_result(name) && !is_among(name, AMBIGUOUS) && !name.contains([':', '='])).then(|| {
+        OpenName {
+            first: unused,
+            ..OpenName::default()
+        }
     })
 }
 
