@@ -250,7 +250,8 @@ fn links_among_the_results_above_the_checkout_are_kept() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "up=..; mkdir -p $up/results/step_5; cd $up/results; echo 2 > step_5/e2.pt
-ln -s step_5/e2.pt best.pt; ln -s $PWD/step_5 latest; ln -s /etc/hosts other";
+ln -s step_5/e2.pt best.pt; ln -s $PWD/step_5 latest; ln -s /etc/hosts other
+mkdir ../links; ln -s ../results/step_5/e2.pt ../links/chosen; ln -s results/step_5 ../newest";
     let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
     let listed = node.muster(&["get", &job.id, "--list"]).success();
     assert!(listed.contains("other (a link that leads out"), "{listed}");
@@ -258,9 +259,27 @@ ln -s step_5/e2.pt best.pt; ln -s $PWD/step_5 latest; ln -s /etc/hosts other";
     let to = lab.path().join("got");
     let get = ["get", &job.id, "--to", to.to_str().unwrap()];
     node.muster(&get).success();
-    for path in ["best.pt", "latest/e2.pt"] {
+    for path in [
+        "best.pt",
+        "latest/e2.pt",
+        "../links/chosen",
+        "../newest/e2.pt",
+    ] {
         let text = fs::read_to_string(to.join("@tmp/results").join(path));
         assert_eq!(text.unwrap(), "2\n", "{path}");
+    }
+}
+
+#[test]
+fn models_above_the_checkout_that_no_search_enters_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "up=..; mkdir -p $up/results/.cache $up/results/env; cd $up/results; echo 1 > .cache/best.pt
+touch env/pyvenv.cfg; echo 1 > env/last.pt; odd=$(printf 'caf\\351'); mkdir $odd; echo 1 > $odd/m.pt";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let listed = node.muster(&["get", &job.id, "--list"]).success();
+    for text in [".cache/best.pt", "env/last.pt", "its name is not UTF-8"] {
+        assert!(listed.contains(text), "{text}: {listed}");
     }
 }
 

@@ -5,59 +5,48 @@ use std::path::{Component, Path, PathBuf};
 
 use types::link_stays_inside;
 
-use super::outside::{HOME, is_surely_model};
-use super::walk::{Seen, Walk};
-use super::{LeftEntry, LeftKind, MAX_CANDIDATES, Selection};
-use crate::attempt::workspace_plan::WorkspacePlan;
-use crate::os::beneath::open_start;
+use super::outside::is_surely_model;
+use super::walk::{Found, Seen};
+use super::{LeftEntry, LeftKind, Selection};
 
 impl Selection {
-    /// Keeps the links, such as `best.pt` or `latest`, in the directories from which `prefix` has kept files.
+    /// Keeps the links, such as `best.pt` or `latest`, that are beside the files kept under `prefix` or lead to them.
     pub(super) fn add_links_among_results(
         &mut self,
         (temporary, below): (&Path, &str),
         prefix: &str,
-        plan: &WorkspacePlan,
+        links: Vec<(String, Found)>,
     ) {
         if !self.has_candidates_in(prefix) {
             return;
         }
-        let mut links = Vec::new();
-        let visit = |path: &str, seen| {
-            if let Seen::Entry(found) = seen
-                && matches!(found.kind, LeftKind::Symlink { .. })
-                && links.len() < MAX_CANDIDATES
-                && (prefix == HOME
-                    || !path.starts_with('.') && plan.input_at(&format!("../{path}")).is_none())
-            {
-                links.push((path.to_owned(), found));
-            }
-        };
-        // The job may have made it unreadable.
-        drop(open_start(temporary, below).and_then(|root| {
-            Walk::without_caches(visit)
-                .only_files(|_| false)
-                .tree(&root)
-        }));
-
         // The job knows the directory by any of these paths.
         let starts =
             [temporary, Path::new("/tmp"), Path::new("/var/tmp")].map(|start| start.join(below));
         for (inside, mut found) in links {
+            let LeftKind::Symlink { target } = &mut found.kind else {
+                continue;
+            };
+            if let Some(relative) = from_its_place(&inside, target, &starts) {
+                *target = relative;
+            }
             let path = format!("{prefix}{inside}");
             let is_among_results = match inside.rsplit_once('/') {
                 Some((directory, _)) => self.has_candidates_in(&format!("{prefix}{directory}/")),
                 None => is_surely_model(&inside),
             };
-            if is_among_results && !plan.baseline.contains(&found.fingerprint(&path)) {
-                if let LeftKind::Symlink { target } = &mut found.kind
-                    && let Some(relative) = from_its_place(&inside, target, &starts)
-                {
-                    *target = relative;
-                }
+            let resolved = resolved(&path, target);
+            if is_among_results || resolved.starts_with(prefix) && self.covers(&resolved) {
                 self.add(&path, Seen::Entry(found));
             }
         }
+    }
+
+    /// Whether a candidate is at, below or above this path.
+    fn covers(&self, path: &str) -> bool {
+        let mut ancestors = Path::new(path).ancestors();
+        self.has_candidates_in(&format!("{path}/"))
+            || ancestors.any(|above| self.candidates.contains_key(&*above.to_string_lossy()))
     }
 
     /// `directory` ends in a slash.
@@ -74,20 +63,8 @@ impl Selection {
             let LeftKind::Symlink { target } = &found.kind else {
                 continue;
             };
-            let mut resolved = PathBuf::new();
-            for part in Path::new(path).with_file_name(target).components() {
-                match part {
-                    Component::ParentDir => _ = resolved.pop(),
-                    Component::CurDir => {}
-                    part => resolved.push(part),
-                }
-            }
-            let resolved = resolved.to_string_lossy().into_owned();
-            let is_covered = resolved.is_empty()
-                || self.has_candidates_in(&format!("{resolved}/"))
-                || Path::new(&resolved)
-                    .ancestors()
-                    .any(|above| self.candidates.contains_key(&*above.to_string_lossy()));
+            let resolved = resolved(path, target);
+            let is_covered = resolved.is_empty() || self.covers(&resolved);
             if !is_covered && link_stays_inside(path, target, &BTreeSet::new()) {
                 lines.push(format!(
                     "{resolved} (the target of the link {path}): name it too"
@@ -121,6 +98,19 @@ impl Selection {
             }
         }
     }
+}
+
+/// Where the link at `path` leads, without following other links.
+fn resolved(path: &str, target: &str) -> String {
+    let mut resolved = PathBuf::new();
+    for part in Path::new(path).with_file_name(target).components() {
+        match part {
+            Component::ParentDir => _ = resolved.pop(),
+            Component::CurDir => {}
+            part => resolved.push(part),
+        }
+    }
+    resolved.to_string_lossy().into_owned()
 }
 
 /// The text of a link that names its target by its whole path, as seen from the link: that leads there wherever all of it is

@@ -3,6 +3,7 @@
 //! `/tmp`, which is also `..`, and a temporary home are deleted with the attempt. Models there are kept, with the files beside
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
+mod contents;
 mod listing;
 mod names;
 
@@ -14,6 +15,7 @@ use std::time::SystemTime;
 
 use formats::weights::integrity::{is_of_pytorch, is_serialized};
 
+pub(super) use self::contents::Contents;
 pub(super) use self::listing::listed;
 use self::names::{
     directory_of, is_saved_among_downloads, is_state, is_table, is_trained_model, is_worth_naming,
@@ -74,28 +76,6 @@ fn content_test(at: (&Path, &str), test: fn(&[u8]) -> bool) -> impl FnMut(&str) 
     }
 }
 
-/// The files that are wanted, and neither empty nor hidden. A model or result counts wherever it is.
-pub(super) fn files_in(
-    directory: &Path,
-    below: &str,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Vec<(String, Found)> {
-    let mut files = Vec::new();
-    let visit = |path: &str, seen| {
-        if let Seen::Entry(found) = seen
-            && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-            && (!path.starts_with('.') && !path.contains("/.") || is_worth_naming(path))
-            && files.len() < super::MAX_CANDIDATES
-            && is_wanted(path)
-        {
-            files.push((path.to_owned(), found));
-        }
-    };
-    // It may not exist, or the job may have made it unreadable.
-    drop(open_start(directory, below).and_then(|root| Walk::without_caches(visit).tree(&root)));
-    files
-}
-
 impl Selection {
     fn add_outside(&mut self, path: &str, found: Found) {
         let top = path.split('/').next().unwrap_or(path);
@@ -145,15 +125,40 @@ impl Selection {
     ) {
         let is_wanted =
             |path: &str| prefix == HOME || plan.input_at(&format!("../{path}")).is_none();
-        let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, below, is_wanted)
-            .into_iter())
-        .filter(|(path, found)| {
-            !plan
-                .baseline
-                .contains(&found.fingerprint(&format!("{prefix}{path}")))
-        })
-        .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
-        let mut is_saved_by_pytorch = content_test((temporary, below), is_of_pytorch);
+        let mut contents = Contents::of(temporary, below, is_wanted);
+        for entries in [&mut contents.files, &mut contents.links] {
+            entries.retain(|(path, found)| {
+                !plan
+                    .baseline
+                    .contains(&found.fingerprint(&format!("{prefix}{path}")))
+            });
+        }
+        self.add_temporary_files((temporary, below), prefix, contents.files);
+        self.add_links_among_results((temporary, below), prefix, contents.links);
+        for (path, error) in contents.unreadable {
+            self.add(&format!("{prefix}{path}"), Seen::Unreadable(error));
+        }
+        // The home is listed by itself, and so is its cache.
+        let is_own = |path: &&String| {
+            !path.starts_with(AttemptDirectory::HOME) && (prefix != HOME || *path != ".cache")
+        };
+        let Some(start) = plan.written else { return };
+        for path in contents.caches.iter().filter(is_own) {
+            let cache = temporary.join(below).join(path);
+            self.name_models_in_cache(&cache, &format!("{prefix}{path}"), start);
+        }
+    }
+
+    /// Keeps the models and results among the files below `at`, and names the others.
+    fn add_temporary_files(
+        &mut self,
+        at: (&Path, &str),
+        prefix: &str,
+        files: Vec<(String, Found)>,
+    ) {
+        let (scratch, files): (Vec<_>, Vec<_>) =
+            (files.into_iter()).partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
+        let mut is_saved_by_pytorch = content_test(at, is_of_pytorch);
         let paths = files.iter().map(|(path, _)| path.clone());
         let models = BTreeSet::from_iter(
             paths.filter(|path| is_surely_model(path) || is_saved_by_pytorch(path)),
@@ -176,7 +181,7 @@ impl Selection {
         let stem_of = |path: &str| path.split('.').next().unwrap_or_default().to_owned();
         let stems = BTreeSet::from_iter(models.iter().map(|path| stem_of(path)));
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
-        let mut has_model_format = content_test((temporary, below), is_serialized);
+        let mut has_model_format = content_test(at, is_serialized);
         others.retain(|path| is_worth_naming(path) || may_be_own(path) && has_model_format(path));
         for (path, found) in files {
             let is_among_results = path
@@ -195,7 +200,6 @@ impl Selection {
                 others.push(path);
             }
         }
-        self.add_links_among_results((temporary, below), prefix, plan);
         let place = match prefix {
             HOME => "in ~, which is deleted",
             _ => "in /tmp or .., which are deleted",
@@ -212,8 +216,11 @@ impl Selection {
                 let is_result = is_surely_model(&name) || is_named_like_result(&name);
                 files.extend(is_result.then(|| format!("../{name}")));
             } else if !AttemptDirectory::is_own_directory(&name) {
-                let found = files_in(attempt, &name, |_| true).into_iter();
-                files.extend(found.map(|(path, _)| format!("../{name}/{path}")));
+                let found = Contents::of(attempt, &name, |_| true);
+                let paths = (found.files.into_iter().map(|(path, _)| path))
+                    .chain(found.unreadable.into_iter().map(|(path, _)| path))
+                    .chain(found.caches);
+                files.extend(paths.map(|path| format!("../{name}/{path}")));
             }
         }
         self.name_outside(&files, "in .., which is deleted", BELOW_START);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::Selection;
 use super::outside::{
-    BELOW_START, files_in, has_result_word, is_named_like_result, is_surely_model,
+    BELOW_START, Contents, has_result_word, is_named_like_result, is_surely_model,
 };
 use crate::os::beneath;
 
@@ -22,7 +22,7 @@ pub(crate) fn list_models(temporary: &Path) -> io::Result<()> {
         true => has_result_word(path) && !path.contains("train") && !path.contains("eval"),
         false => is_named_like_result(path),
     };
-    let models = files_in(Path::new(SHARED_MEMORY), "", is_result);
+    let models = Contents::of(Path::new(SHARED_MEMORY), "", is_result).files;
     if models.is_empty() {
         return Ok(());
     }
