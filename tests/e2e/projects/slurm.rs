@@ -94,6 +94,19 @@ fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
 }
 
 #[test]
+fn directives_after_the_first_command_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for start in ["", "#SBATCH -t 5\n"] {
+        let script = format!("{start}set -e\n#SBATCH --gres=gpu:8\n##SBATCH -c 64\n");
+        let root = checkout(&lab, &[("job.sh", &script)]);
+        let said = ran(&node, &root, "bash job.sh", &[]).said;
+        let note = "#SBATCH ignored after the first command, as by sbatch: --gres=gpu:8\n";
+        assert!(said.contains(note), "{said}");
+    }
+}
+
+#[test]
 fn a_login_shell_has_srun_and_a_clone_says_that_it_skips_directives() {
     let lab = Lab::new();
     let node = lab.one();

@@ -1,18 +1,16 @@
 //! `#SBATCH` directives in a submitted script. Options on the command line take precedence.
 
+mod script;
+
 use std::path::Path;
 
 use types::{DurationMs, parse_bytes, parse_cpus, parse_duration, parse_gpus};
 
+use self::script::{directives, late_note, script_of, shebang_note};
 use super::Arguments;
 use crate::commands::options::Options;
 
 const DIRECTIVE: &str = "#SBATCH";
-const MAX_SCRIPT_BYTES: u64 = 1 << 20;
-/// The script is the program, or follows an interpreter and its flags.
-const LEADING_WORDS: usize = 3;
-/// A shell's options may have values, as in `bash -o pipefail -u job.sh`.
-const SHELL_WORDS: usize = 7;
 /// The options that decide how many tasks `srun` starts.
 const TASKS: [&str; 3] = ["--ntasks", "--ntasks-per-node", "--nodes"];
 /// The parameter that holds the index in a job array.
@@ -65,7 +63,7 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         ignored.extend(ignored_parts(long_name(name), value));
     }
     if directives.is_empty() {
-        return Vec::new();
+        return Vec::from_iter(late_note(&script));
     }
     add_task_variables(&mut arguments.options, &directives);
     let exported = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
@@ -78,6 +76,7 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
     let lists = lists.filter(|(_, list)| !list.is_empty());
     lists
         .map(|(verb, list)| format!("{DIRECTIVE} {verb}: {}", list.join(", ")))
+        .chain(late_note(&script))
         .chain(shebang_note(&script).filter(|_| has_shell))
         .collect()
 }
@@ -135,27 +134,6 @@ fn gpu_options(options: &Options, value: &str) -> Option<String> {
     is_changed.then(|| format!(" (as --gpu-model {model}{})", vram.unwrap_or_default()))
 }
 
-/// The text of the script that a command runs, and whether it names a shell for it.
-fn script_of(command: &[String], directory: &Path) -> Option<(String, bool)> {
-    let read = |word: &String| {
-        let path = directory.join(word);
-        // Most words are not scripts.
-        let is_small = path
-            .metadata()
-            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
-        is_small.then(|| formats::text::read(&path).ok())?
-    };
-    // The shell may follow a prefix such as `env NAME=1`.
-    let is_shell = |program: &String| {
-        ["sh", "bash", "zsh", "dash", "ksh"]
-            .contains(&program.rsplit('/').next().unwrap_or_default())
-    };
-    let shell = command.iter().take(SHELL_WORDS).position(is_shell);
-    let leading = shell.map_or(LEADING_WORDS, |at| at + SHELL_WORDS);
-    let script = command.iter().take(leading).find_map(read)?;
-    Some((script, shell.is_some()))
-}
-
 /// A warning if the new command of a clone is a batch script here.
 pub(in crate::commands) fn warning_for_clone(command: &[String]) -> Option<String> {
     let (script, _) = script_of(command, Path::new("."))?;
@@ -207,13 +185,6 @@ fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
     }
 }
 
-/// sbatch starts a script by its first line, and a shell that is given the script does not read that line.
-fn shebang_note(script: &str) -> Option<String> {
-    let line = script.lines().next()?.trim_end();
-    let has_options = line.starts_with("#!") && line.contains(" -");
-    has_options.then(|| format!("the options of `{line}` apply only if the script is the command, as in `muster run ./job.sh`"))
-}
-
 fn long_name(name: &str) -> &str {
     match name {
         "-J" => "--job-name",
@@ -225,35 +196,6 @@ fn long_name(name: &str) -> &str {
         "-N" => "--nodes",
         other => other,
     }
-}
-
-/// Options and their values, up to the first command as sbatch reads them.
-fn directives(script: &str) -> Vec<(String, String)> {
-    let header = script
-        .lines()
-        .map(str::trim)
-        .take_while(|line| line.is_empty() || line.starts_with('#'));
-    let lines = header.filter_map(|line| line.strip_prefix(DIRECTIVE));
-    let words =
-        lines.flat_map(|line| shlex::split(line).unwrap_or_else(|| vec![line.trim().to_owned()]));
-    let mut words = words.peekable();
-    let mut found = Vec::new();
-    while let Some(word) = words.next() {
-        if !word.starts_with('-') {
-            found.push((word, String::new()));
-            continue;
-        }
-        let (name, value) = match word.starts_with("--") {
-            true => word.split_once('=').unwrap_or((&word, "")),
-            false => word.split_at_checked(2).unwrap_or((&word, "")),
-        };
-        let separate = words.next_if(|next| value.is_empty() && !next.starts_with('-'));
-        found.push((
-            name.to_owned(),
-            separate.unwrap_or_else(|| value.to_owned()),
-        ));
-    }
-    found
 }
 
 /// `None` if the directive has no equivalent, cannot be read, or is overridden.
