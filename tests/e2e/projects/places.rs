@@ -333,6 +333,11 @@ fn variables_are_named_also_if_a_prefix_or_a_settings_class_selects_them() {
         ("Dynaconf(envvar_prefix=\"STUDY\")", "STUDY_FOLD"),
         ("parser.add('--other', env_var='OTHER')", "OTHER"),
         ("ArgParser(auto_env_var_prefix='study_')", "STUDY_FOLD"),
+        ("ArgumentParser(default_env=True)", "TRAIN_FOLD"),
+        (
+            "LightningCLI(parser_kwargs={'default_env': True})",
+            "PL_FOLD",
+        ),
         ("environ.config(prefix='STUDY')", "STUDY_FOLD"),
         ("import ast  # a study of folds", ""),
         ("command({'auto_envvar_prefix': 'STUDY'})", "STUDY_FOLD"),
@@ -349,7 +354,7 @@ fn variables_are_named_also_if_a_prefix_or_a_settings_class_selects_them() {
     ];
     for (script, expected) in cases {
         let root = checkout(&lab, &[("train.py", script)]);
-        let shell = [("STUDY_FOLD", "3"), ("OTHER", "1")];
+        let shell = ["STUDY_FOLD", "OTHER", "TRAIN_FOLD", "PL_FOLD"].map(|name| (name, "3"));
         let said = ran(&node, &root, "true train.py", &shell).said;
         let options = said.split("`--env ").nth(1).unwrap_or_default();
         assert_eq!(options.split('`').next(), Some(expected), "{script}");

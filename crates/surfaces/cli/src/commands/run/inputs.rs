@@ -387,7 +387,7 @@ impl<'a> Scan<'a> {
         let (kind, text) = source_of(path);
         if kind == "py" {
             self.follow_named_modules(directory, &text);
-            self.variables.extend(names_in_python(&text));
+            self.variables.extend(names_in_python(path, &text));
         } else {
             self.embedded_python(&text);
         }
