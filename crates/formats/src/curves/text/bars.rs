@@ -33,6 +33,11 @@ pub(super) fn is_finished(own: Position) -> bool {
     own.total.is_some() && own.total == own.step
 }
 
+fn first_name(line: &str) -> Option<String> {
+    let points = TextCurves::default().read_part(line);
+    points.into_iter().next().map(|point| point.tag)
+}
+
 impl Bars {
     /// The epoch of a bar that precedes the line of its epoch. `last` is that of the last such line.
     pub(super) fn epoch_of(&mut self, own: Position, last: Option<i64>) -> Option<i64> {
@@ -102,12 +107,14 @@ impl TextCurves {
         let lower = normalized(line);
         let (counters, rest) = take_counters(&simplified(&lower));
         let (own, held) = (counters.own, &mut self.bars.held);
-        let has_results = !Self::default().read_part(line).is_empty();
+        let name = first_name(line);
+        let has_results = name.is_some();
         if !has_results && own.epoch.is_none() {
             return false;
         }
 
-        let is_new = held.len() < MAX_HELD && held.iter().all(|(_, total)| *total != own.total);
+        let is_new = held.len() < MAX_HELD
+            && (held.iter()).all(|(bar, total)| *total != own.total || first_name(bar) != name);
         // An evaluation at the start follows no training.
         let is_baseline = held.is_empty() && parts(&lower).any(is_evaluation);
         let has_counters = self.epoch.or(self.step).or(self.stated.step).is_some();
@@ -158,6 +165,14 @@ mod tests {
                 epochs.map(|at| format!("loss@{at}=0.5 after_epoch/loss@{at}=2 acc@{at}=3"));
             assert_eq!(read(&log.concat()), points.join(" "));
         }
+    }
+
+    #[test]
+    fn bars_of_one_length_with_different_results_all_get_the_epoch_below_them() {
+        let other = TRAIN.replace("loss", "dice");
+        let log = [1, 2].map(|at| format!("{TRAIN}\n{other}\nepoch {at}, acc 3\n"));
+        let points = [1, 2].map(|at| format!("loss@{at}=0.5 dice@{at}=0.5 acc@{at}=3"));
+        assert_eq!(read(&log.concat()), points.join(" "));
     }
 
     #[test]
