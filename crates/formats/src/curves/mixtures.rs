@@ -1,6 +1,6 @@
 //! Finds curves that get several values at their steps, as those of two sites or splits do if nothing tells their lines apart.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::lines::Form;
 use crate::events::Scalar;
@@ -13,7 +13,7 @@ pub(super) struct Mixtures {
     /// The last step and value of each curve.
     last: BTreeMap<(String, Form), (i64, u64)>,
     /// The curves that got different values at one step.
-    pub(super) mixed: BTreeSet<String>,
+    pub(super) mixed: BTreeMap<String, Form>,
     /// The first curve whose steps went back.
     pub(super) restarted: Option<String>,
 }
@@ -29,7 +29,8 @@ impl Mixtures {
             self.restarted.get_or_insert_with(|| point.tag.clone());
         }
         if last.is_some_and(|(step, last_bits)| step == point.step && last_bits != bits) {
-            self.mixed.insert(point.tag.clone());
+            let known = self.mixed.entry(point.tag.clone()).or_insert(form);
+            *known = form.max(*known);
         }
     }
 }

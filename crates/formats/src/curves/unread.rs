@@ -79,10 +79,16 @@ impl Unread {
     /// Warns once of a printed row that does not fit its header, or has no counter.
     pub(super) fn see_unclear_row(&mut self, line: &str) {
         if !std::mem::replace(&mut self.has_unclear_row, true) {
-            self.warnings.push(format!(
+            let warning = format!(
                 "no curve has the numbers in the table row `{:.160}`; --metric-pattern can read them",
                 line.trim()
-            ));
+            );
+            let cells = line.split([' ', '\t', '|', ',']);
+            let numbers = Vec::from_iter(cells.filter(|cell| cell.contains('.')));
+            match numbers.iter().any(|number| is_long(number)) {
+                true => self.pending.add(warning, &numbers),
+                false => self.warnings.push(warning),
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! What the lines had that their curves lack.
 
-use super::LineMetrics;
 use super::patterns::COUNTED_REDRAWS;
+use super::{Form, LineMetrics};
 use crate::curves::names::{self, listed};
 use crate::curves::steps::INVERTED;
 use crate::metric_pattern::MetricPattern;
@@ -51,7 +51,11 @@ impl LineMetrics {
         if self.steps.is_inverted || self.text.steps.is_inverted {
             return vec![INVERTED.to_owned()];
         }
-        let names = listed(self.mixtures.mixed.iter().map(String::as_str));
+        let is_shown = |(name, form): &(&String, &Form)| {
+            **form != Form::Text || !self.text.unread.pending.has_curve(name)
+        };
+        let mixed = self.mixtures.mixed.iter().filter(is_shown);
+        let names = listed(mixed.map(|(name, _)| name.as_str()));
         let mixed = (!names.is_empty()).then(|| {
             format!("one step has several values of {names}; if they are of different splits or groups, give them different names")
         });

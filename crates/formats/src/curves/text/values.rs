@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use self::splits::{Run, Written, split_after, with_splits};
+use self::splits::{Run, Written, qualified, split_after, with_splits};
 use super::placeholders::{self, ABSENT};
 use super::{NOISE, best, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
@@ -120,7 +120,7 @@ fn all_values_in(
         (reported.words).extend(own_split.take_if(is_of_other).map(str::to_owned));
         let group = || split_after(split?, (before, words), &written);
         run = run.after(before, words, own_split.is_some() && !written.is_empty());
-        split = own_split.map(|word| (word, is_label)).or_else(group);
+        split = (own_split.map(|word| (qualified(word, words), is_label))).or_else(group);
 
         let (text, has_sign) = (&found["value"], whole.as_str().contains([':', '=']));
         let is_metric = || has_only_metrics || is_measured_on_split(line, words, text, &has_curve);

@@ -32,7 +32,7 @@ impl Counts {
             let (name, text) = (found.get(1)?.as_str(), found.get(2)?);
             let value = text.as_str().parse().ok()?;
             if used.contains(&value)
-                || is_of_counter(name)
+                || is_of_counter(name) && !is_averaged(&line[..found.get(1)?.start()])
                 || names_no_result(name, false, &line[..text.start()])
                 || has_unit(&line[text.end()..])
             {
@@ -52,6 +52,13 @@ fn is_of_counter(name: &str) -> bool {
     words
         .last()
         .is_some_and(|last| is_counter(last.trim_end_matches('s')) || is_among(last, GROUPS))
+}
+
+/// Whether the name after this text is that of a statistic, as in `mean rank`.
+fn is_averaged(before: &str) -> bool {
+    parts(before)
+        .last()
+        .is_some_and(|word| is_among(word, "mean median avg average"))
 }
 
 #[cfg(test)]

@@ -41,6 +41,11 @@ impl Pending {
         }
     }
 
+    /// Whether a log file or a client has a curve of this name, which replaces that of ordinary lines.
+    pub(in crate::curves) fn has_curve(&self, name: &str) -> bool {
+        self.logged.contains_key(name)
+    }
+
     /// The warnings that are due and still hold. At `u64::MAX` all are due.
     pub(in crate::curves) fn take(&mut self, now_ms: u64) -> Vec<String> {
         let is_due = |one: &mut Warning| {

@@ -27,6 +27,14 @@ const UNREAD: &[(&str, &str)] = &[
     ("test acc (lr=0.1) 0.7", "0.1, 0.7"),
     ("w0 Ep: N | Ep_r: 21\nw0 Ep: N | Ep_r: 19", "19"),
     ("Epoch N loss 0.86 | R: 31\nEpoch N loss 0.86 | R: 25", "25"),
+    (
+        "Epoch N loss 0.5 mean rank 345\nEpoch N loss 0.5 mean rank 300",
+        "300",
+    ),
+    (
+        "Epoch N R@1: 0.5, median rank: 34\nEpoch N R@1: 0.5, median rank: 30",
+        "30",
+    ),
     ("Époque N : perte 0,5N", "0.52"),
     ("It: N, Loss: 0.5, Lambda_1: 0.6N, beta: 0.9", "0.62"),
     ("epoch N val loss 0.5, acc 9/10", "9, 10"),
@@ -127,6 +135,24 @@ fn a_result_that_no_curve_gets_is_named_with_its_line() {
             matches!(&found[..], [only] if only.starts_with(&start)),
             "{form}: {found:?}"
         );
+    }
+}
+
+#[test]
+fn results_that_a_log_file_has_get_no_warning() {
+    for (is_logged, count) in [(false, 2), (true, 0)] {
+        let mut metrics = LineMetrics::default();
+        metrics.read_text(
+            "test\tacc\tloss\nmean\t0.615384\t0.734375\nepoch 1 auc 0.5\nepoch 1 auc 0.75",
+        );
+        metrics.take(u64::MAX);
+        for (name, value) in [("acc", 0.615_384_2), ("loss", 0.734_375), ("auc", 0.5)] {
+            if is_logged {
+                metrics.see_logged(name, value);
+            }
+        }
+        let warnings = [metrics.take_warnings(), metrics.disorder()].concat();
+        assert_eq!(warnings.len(), count, "{warnings:?}");
     }
 }
 

@@ -386,6 +386,22 @@ fn a_split_ends_where_another_group_starts() {
             "train_loss@1=0.3 val_loss@1=0.6 acc@1=63",
         ),
         (
+            "Epoch 1 | test loss 1 | adv test loss 2, acc 3",
+            "test_loss@1=1 adv_test_loss@1=2 adv_test_acc@1=3",
+        ),
+        (
+            "Epoch 1 | clean test acc 1 | PGD test loss 2 acc 3",
+            "clean_test_acc@1=1 pgd_test_loss@1=2 pgd_test_acc@1=3",
+        ),
+        (
+            "Epoch 1 val teacher loss: 2 acc: 3 | test: auc 4",
+            "val_teacher_loss@1=2 val_teacher_acc@1=3 test_auc@1=4",
+        ),
+        (
+            "Epoch 1 avg val loss 2 acc 3",
+            "avg_val_loss@1=2 val_acc@1=3",
+        ),
+        (
             "Epoch 1 valid loss 1.5 | trn loss 2.5 acc 91",
             "valid_loss@1=1.5 trn_loss@1=2.5 acc@1=91",
         ),

@@ -1,10 +1,16 @@
 //! Which results of a line a split describes.
 
-use super::OF_OPTIMIZER;
+use super::{OF_OPTIMIZER, PROSE, is_noise};
 use crate::curves::names::{is_among, is_result, is_split, parts};
 
 /// Less common names for a part of the data.
 const OTHER_DATA: &str = "tr trn trainset va vld valset te tst testset devset cv oof oob ood heldout held holdout external unseen";
+
+/// Before a split, these do not describe the results after its first.
+const OF_ONE_RESULT: &str =
+    "avg average mean total overall current cur best new final last min max running epoch done";
+/// After a split, these describe the further results too, unlike the name of a loss.
+const VARIANTS: &str = "adv adversarial robust clean pgd fgsm ood ema swa teacher student";
 
 /// A result as it is written.
 pub(super) struct Written<'a> {
@@ -50,7 +56,8 @@ pub(super) fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     let name = |at: usize, one: &Written<'_>| {
         let has_split = OF_OPTIMIZER.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
         let (split, is_label) = one.split.filter(|_| !has_split)?;
-        if parts(&one.name).next() == Some(split) {
+        let split = split.replace(' ', "_");
+        if parts(&one.name).next() == Some(&split) {
             return None;
         }
         if split == "best"
@@ -87,6 +94,25 @@ pub(super) fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
             one.value,
         )
     }))
+}
+
+/// The `split` in the name `words`, with the words that tell which model or data it is of, as in `teacher val` or `test adv`.
+pub(super) fn qualified<'a>(split: &'a str, words: &'a str) -> &'a str {
+    let mut range = words.substr_range(split).unwrap_or_default();
+    let before = words[..range.start].split_whitespace().next_back();
+    let after = words[range.end..].split_whitespace().next();
+    if !is_split(split) || range.is_empty() {
+        return split;
+    }
+    let describes = |word: &&str| {
+        word.chars().all(char::is_alphanumeric)
+            && !is_noise(word)
+            && !is_among(word, PROSE)
+            && !is_among(word, OF_ONE_RESULT)
+    };
+    range.start -= before.filter(describes).map_or(0, |word| word.len() + 1);
+    range.end += (after.filter(|word| is_among(word, VARIANTS))).map_or(0, |word| word.len() + 1);
+    &words[range]
 }
 
 /// What becomes of `split` at a name without one. In `train loss 1 | cv loss 2 acc 3`, another group starts at `cv`.
