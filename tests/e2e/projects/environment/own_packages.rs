@@ -76,6 +76,50 @@ fn a_package_beside_the_checkout_has_the_files_that_it_has_here_or_is_named() {
 }
 
 #[test]
+fn a_large_package_does_not_cost_the_job_its_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("venv");
+    let path = environment(&index, &place);
+    let files = [
+        ("train.py", "import lab\nprint('rate', lab.RATE)"),
+        (
+            "other.py",
+            "import sys\nprint('prefix', sys.prefix != sys.base_prefix)",
+        ),
+        ("../lab/pyproject.toml", PROJECT),
+        ("../lab/backend.py", BACKEND),
+        (
+            "../lab/src/lab/__init__.py",
+            "RATE = open(__path__[0] + '/conf/rate').read()",
+        ),
+        ("../lab/src/lab/conf/rate", "7"),
+        ("../lab/docs/talk.mp4", &"0".repeat(17 << 20)),
+    ];
+    let root = checkout(&lab, &files);
+    let source = root.join("../lab");
+    install(
+        &place,
+        &["--no-index", "--editable", source.to_str().unwrap()],
+    );
+    let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
+    assert!(job.log.contains("rate 7"), "{}{}", job.said, job.log);
+    assert!(job.said.contains("without docs/talk.mp4"), "{}", job.said);
+
+    std::fs::rename(source.join("docs/talk.mp4"), source.join("src/lab/big.py")).unwrap();
+    for line in ["python other.py", "--env-mode live python other.py"] {
+        let job = ran(&node, &root, line, &[("PATH", &path)]);
+        assert!(job.log.contains("prefix True"), "{}{}", job.said, job.log);
+        assert!(
+            job.said.contains("does not get your package lab"),
+            "{}",
+            job.said
+        );
+    }
+}
+
+#[test]
 fn the_inputs_of_an_installed_package_of_the_user_are_named() {
     for (directory, remedy) in [
         ("../lab", ".musterignore"),

@@ -170,7 +170,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     };
     let own = match live::describe_needed(&live, root) {
         Ok(own) => own,
-        // A local package is too large, and the files may name it.
+        // A local package cannot be read, and the files may name it.
         Err(error) => {
             let warning = format!("the job does not get the packages of your environment: {error}");
             declared.warnings.push(warning);

@@ -146,14 +146,13 @@ enum Way {
 
 /// All that the Python has that this shell would run.
 pub(super) fn capture(root: Option<&Path>, code: &Code) -> Result<Found, Error> {
-    describe(
-        &ask(
-            &BTreeSet::new(),
-            code.active.as_ref().map(|active| active.python.as_path()),
-            code,
-        )?,
-        root,
-    )
+    let python = code.active.as_ref().map(|active| active.python.as_path());
+    let mut live = ask(&BTreeSet::new(), python, code)?;
+    // The user has asked for all of them, so one that is too large gets a warning.
+    for package in &mut live.packages {
+        package.used |= package.directory().is_some();
+    }
+    describe(&live, root)
 }
 
 /// What the code needs of that. Else the machine's own, with the reason.
@@ -324,7 +323,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     };
     let mut files = Files::default();
     let mut indexes = BTreeSet::new();
-    let mut libraries = Vec::new();
+    let (mut libraries, mut warnings) = (Vec::new(), warnings_of(live, root));
     for package in &live.packages {
         if TOOLS.contains(&package.name.as_str()) {
             continue;
@@ -338,12 +337,8 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
                 lines.push(line + &substitutes::comment(live, package));
             }
             Way::Local(directory) => {
-                libraries.push(add_local(
-                    package,
-                    &directory,
-                    root,
-                    (&mut spec, &mut files),
-                )?);
+                let into = (&mut spec, &mut files);
+                libraries.extend(add_local(package, &directory, root, into, &mut warnings)?);
             }
         }
     }
@@ -368,7 +363,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     Ok(Found {
         spec: Some(spec),
         summary,
-        warnings: warnings_of(live, root),
+        warnings,
         libraries,
     })
 }

@@ -14,50 +14,85 @@ use crate::environment::requirements::Files;
 use crate::error::Error;
 use crate::terminal::Terminal;
 
-/// Largest file, and most in all, of a local package.
-const MAX_PACKAGE_BYTES: u64 = 16 << 20;
+/// A larger package is not submitted whole.
+const MAX_PACKAGE_BYTES: u64 = EnvironmentSpec::MAX_BYTES;
+/// A larger directory is not even read, since every submission would hash it.
+const MAX_READ_BYTES: u64 = 1 << 30;
+/// Of a package that is too large, other files than code and package data are submitted up to this size.
+const MAX_OTHER_FILE_BYTES: u64 = 256 << 10;
+const CODE_EXTENSIONS: &str = "py pyi pyx pxd c cc cpp h hpp cu cuh rs toml cfg in";
 
-/// Refers to a package inside the checkout, and packs any other.
+/// Refers to a package inside the checkout, and packs any other. Adds a warning if it is too large to be submitted whole.
 pub(super) fn add_local(
     package: &Installed,
     directory: &str,
     root: Option<&Path>,
     (spec, files): (&mut EnvironmentSpecV1, &mut Files),
-) -> Result<Library, Error> {
+    warnings: &mut Vec<String>,
+) -> Result<Option<Library>, Error> {
+    let mut library = Library {
+        directory: directory.into(),
+        packed: BTreeSet::new(),
+    };
     let inside = root.and_then(|root| Path::new(directory).strip_prefix(root).ok()?.to_str()); // It may be outside.
-    let mut packed = BTreeSet::new();
     if let Some((root, path)) = root.zip(inside) {
         spec.import_paths.push(import_path(root, path));
         files.editable.push(Local::editable(path));
-    } else {
-        let at = format!("packages/{}", package.name);
-        packed = pack(directory, &at, spec)?;
-        spec.files
-            .extend(package.is_editable().then(|| types::EnvironmentFile {
-                path: format!("{at}/{}", EnvironmentSpec::IN_PLACE),
-                content: bytes::Bytes::new(),
-            }));
-        spec.packages.push(at);
+        return Ok(Some(library));
     }
-    Ok(Library {
-        directory: directory.into(),
-        packed,
-    })
+
+    let (name, limit) = (&package.name, format!("{} MiB", MAX_PACKAGE_BYTES >> 20));
+    let remedy = format!("exclude what it does not need with a .musterignore in {directory}");
+    let selection = match read(directory, package.used) {
+        Err(Error::FileTooLarge { .. } | Error::TreeTooLarge { .. }) if package.used => None,
+        files => within_limit(files?),
+    };
+    let Some((selected, omitted)) = selection else {
+        warnings.push(format!(
+            "the job does not get your package {name}, which has over {limit}; {remedy}"
+        ));
+        return Ok(None);
+    };
+    if !omitted.is_empty() {
+        warnings.push(format!(
+            "your package {name} has over {limit}, so the job gets it without {}; to choose the files yourself, {remedy}",
+            api::abridged(&omitted)
+        ));
+    }
+
+    let at = format!("packages/{name}");
+    for (path, blob) in selected {
+        spec.files.push(types::EnvironmentFile {
+            path: format!("{at}/{path}"),
+            content: content_of(blob)?,
+        });
+        library.packed.insert(Path::new(directory).join(path));
+    }
+    spec.files
+        .extend(package.is_editable().then(|| types::EnvironmentFile {
+            path: format!("{at}/{}", EnvironmentSpec::IN_PLACE),
+            content: bytes::Bytes::new(),
+        }));
+    spec.packages.push(at);
+    Ok(Some(library))
 }
 
-/// Puts the source of a local package among the files, and returns their paths on this machine.
-fn pack(
-    directory: &str,
-    at: &str,
-    spec: &mut EnvironmentSpecV1,
-) -> Result<BTreeSet<PathBuf>, Error> {
+/// A file, with its path from the directory of the package.
+type File = (String, Blob);
+
+fn read(directory: &str, is_used: bool) -> Result<Vec<File>, Error> {
+    let limit = if is_used {
+        MAX_READ_BYTES
+    } else {
+        MAX_PACKAGE_BYTES
+    };
     let options = CaptureOptions {
         included_as: None,
         command: Vec::new(),
         included: Vec::new(),
         directory: directory.into(),
-        max_file_bytes: MAX_PACKAGE_BYTES,
-        max_tree_bytes: MAX_PACKAGE_BYTES,
+        max_file_bytes: limit,
+        max_tree_bytes: limit,
         cache_directory: None,
     };
     let progress = Terminal::unseen().progress("reading a local package");
@@ -66,28 +101,66 @@ fn pack(
         "" => String::new(),
         directory => format!("{directory}/"),
     };
-    let mut packed = BTreeSet::new();
-    for (path, blob) in files_of(&captured) {
-        let Some(inside) = path.strip_prefix(&start) else {
-            continue;
+    let own =
+        |(path, blob): (String, &Blob)| Some((path.strip_prefix(&start)?.to_owned(), blob.clone()));
+    Ok(files_of(&captured).into_iter().filter_map(own).collect())
+}
+
+/// The files to submit, and the paths of the others, with package data first. `None` if not even the code fits.
+fn within_limit(mut files: Vec<File>) -> Option<(Vec<File>, Vec<String>)> {
+    if files.iter().map(|(_, blob)| blob.bytes).sum::<u64>() <= MAX_PACKAGE_BYTES {
+        return Some((files, Vec::new()));
+    }
+    let packages = files
+        .iter()
+        .filter_map(|(path, _)| path.strip_suffix("/__init__.py"));
+    let packages = BTreeSet::from_iter(packages.map(PathBuf::from));
+    let is_code = |path: &str| {
+        let extension = path.rsplit_once('.').map(|(_, extension)| extension);
+        CODE_EXTENSIONS
+            .split(' ')
+            .any(|known| Some(known) == extension)
+    };
+    let is_data = |path: &str| {
+        Path::new(path)
+            .ancestors()
+            .any(|above| packages.contains(above))
+    };
+
+    // The build may read any small file at the top, such as the README.
+    files.sort_by_cached_key(|(path, blob)| {
+        let is_at_top = !path.contains('/') && blob.bytes <= MAX_OTHER_FILE_BYTES;
+        (!is_at_top, !is_code(path), !is_data(path), blob.bytes)
+    });
+    let mut total = 0;
+    let (selected, omitted): (Vec<_>, Vec<_>) = files.into_iter().partition(|(path, blob)| {
+        // All packages share one limit, so this leaves room for the others.
+        let limit = match is_code(path) || is_data(path) {
+            true => MAX_PACKAGE_BYTES / 4 * 3,
+            false if blob.bytes <= MAX_OTHER_FILE_BYTES => MAX_PACKAGE_BYTES / 4,
+            false => 0,
         };
-        let content = match &blob.content {
-            Content::Memory(bytes) => bytes.clone(),
-            Content::File(file) => std::fs::read(file)
+        let fits = total + blob.bytes <= limit;
+        total += if fits { blob.bytes } else { 0 };
+        fits
+    });
+    let omitted = Vec::from_iter(omitted.into_iter().map(|(path, _)| path));
+    (!omitted.iter().any(|path| is_code(path))).then_some((selected, omitted))
+}
+
+fn content_of(blob: Blob) -> Result<bytes::Bytes, Error> {
+    match blob.content {
+        Content::Memory(bytes) => Ok(bytes),
+        Content::File(path) => {
+            std::fs::read(&path)
+                .map(Into::into)
                 .map_err(|source| Error::Source {
                     step: "read",
-                    path: file.clone(),
+                    path,
                     source,
-                })?
-                .into(),
-        };
-        spec.files.push(types::EnvironmentFile {
-            path: format!("{at}/{inside}"),
-            content,
-        });
-        packed.insert(Path::new(directory).join(inside));
+                })
+        }
     }
-    Ok(packed)
 }
 
 /// The files of a capture with their paths; links and empty directories are no part of a package.

@@ -84,7 +84,7 @@ impl Scan<'_> {
         let names = BTreeSet::from_iter(absent.map(|path| relative(&self.start, path)));
         names.first()?;
         Some(format!(
-            "a package of yours names {}, but is submitted without its ignored files and links; if that is an input, add `!PATH` to the .musterignore of that package's repository",
+            "a package of yours names {}, but is submitted without its ignored files, its links and what exceeds its size limit; if that is an input, add `!PATH` to the .musterignore of that package's repository",
             api::abridged(&Vec::from_iter(names))
         ))
     }
