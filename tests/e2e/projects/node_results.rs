@@ -284,6 +284,23 @@ touch env/pyvenv.cfg; echo 1 > env/last.pt; odd=$(printf 'caf\\351'); mkdir $odd
 }
 
 #[test]
+fn an_output_option_with_a_path_of_the_submitter_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let (_home, home) = scratch();
+    let root = checkout(&lab, &[("t.sh", "true")]);
+    for (option, is_output) in [
+        ("--output_dir", true),
+        ("--model_dir", true),
+        ("--data_dir", false),
+    ] {
+        let line = format!("sh t.sh {option} {home}/new");
+        let said = ran(&node, &root, &line, &[("HOME", &home)]).said;
+        assert_eq!(said.contains("stays on its node"), is_output, "{said}");
+    }
+}
+
+#[test]
 fn the_logs_beside_a_directory_of_checkpoints_are_kept() {
     let lab = Lab::new();
     let node = lab.one();

@@ -385,6 +385,10 @@ fn the_job_has_an_ignored_directory_that_the_code_writes_into_and_does_not_make(
             "['runs/'] ['runs/b.pkl']",
         ),
         ("os.system('sh log.sh')", "['runs/'] ['runs/a.log']"),
+        (
+            "os.makedirs('runs', exist_ok=True)\nOUT = 'models'\nopen(OUT + '/b.pkl', 'w'); os.rmdir('runs')",
+            "['models/'] ['models/b.pkl']",
+        ),
         ("OUT = 'runs'\nif os.path.exists(OUT): exit()", "[] []"),
         (
             "D = 'models'\nif os.path.exists(D): open('models/b.pkl', 'w')",

@@ -17,6 +17,24 @@ fn has_call(line: &str, calls: &[&str]) -> bool {
     uses.any(starts_word)
 }
 
+/// Whether the line's only path is one plain string, as in `os.makedirs("figs", exist_ok=True)` or `Path("figs").mkdir()`.
+fn is_of_literal(line: &str) -> bool {
+    let [before, _, after] = Vec::from_iter(line.split(['"', '\'']))[..] else {
+        return false;
+    };
+    let has_one_call = before.matches('(').count() == 1 && before.ends_with('(');
+    has_one_call
+        && !before.contains("join")
+        && after.starts_with([',', ')'])
+        && !after.contains(['/', ';'])
+        && !after.contains("join")
+        && (after.starts_with(')')
+            || after
+                .split(')')
+                .next()
+                .is_some_and(|rest| rest.contains('=')))
+}
+
 /// The words of a line that may name a variable, or the option that sets it.
 fn variables_in(line: &str) -> impl Iterator<Item = String> {
     let words = line.split(|letter: char| !letter.is_alphanumeric() && !"_-".contains(letter));
@@ -89,7 +107,9 @@ impl OutputDirectories {
             };
             self.guards.iter().any(|line| {
                 line.contains(&*name)
-                    || may_be_in_variable && (has_call(line, &MAKES_OR_LISTS) || has_variable(line))
+                    || may_be_in_variable
+                        && !is_of_literal(line)
+                        && (has_call(line, &MAKES_OR_LISTS) || has_variable(line))
             })
         };
         let all = self.written.union(&self.named);

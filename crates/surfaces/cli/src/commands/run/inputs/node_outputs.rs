@@ -47,7 +47,10 @@ fn outputs_in(line: &str, is_python: bool) -> Vec<PathBuf> {
         };
         let context = context.to_lowercase();
         let has = |words: &[&str]| words.iter().any(|word| context.contains(word));
-        if has_output_word(&context)
+        // An option such as `--model_dir` may also name an input, but that exists.
+        let is_new_model =
+            !is_python && context.contains("model") && context.contains("dir") && !path.exists();
+        if (has_output_word(&context) || is_new_model)
             && !has(&SCRATCH_WORDS)
             && !is_loaded(&path, &name, &context)
             && (!path.is_file() || has(&WRITING_WORDS))
@@ -113,17 +116,20 @@ impl Scan<'_> {
         let mut paths = BTreeSet::from_iter(
             (options.chain(settings)).flat_map(|line| outputs_in(&line, false)),
         );
+        // In the code, `~` is the job's own home. In the command, the shell has already made it the submitter's.
+        let home = std::env::var("HOME").unwrap_or_default();
+        let is_elsewhere = |path: &PathBuf| home.len() < 2 || !path.starts_with(&home);
         for file in &self.files {
             let is_python = ["py", "ipynb"].contains(&extension(file));
             let text = source_of(file).1;
             let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
-            paths.extend(lines.flat_map(|line| outputs_in(&expanded(line), is_python)));
+            let outputs = lines.flat_map(|line| outputs_in(&expanded(line), is_python));
+            paths.extend(outputs.filter(is_elsewhere));
         }
 
-        let home = std::env::var("HOME").unwrap_or_default();
         let mounts = request.mounts.iter().flat_map(|mount| mount.split(':'));
         let known = OTHER_PLACES.split(' ').chain(mounts);
-        let known = Vec::from_iter(known.chain([&*home, &request.checkpoint_directory]));
+        let known = Vec::from_iter(known.chain([&*request.checkpoint_directory]));
         paths.retain(|path| {
             let is_within = |place: &&str| place.len() > 1 && path.starts_with(place);
             !known.iter().any(is_within) && !path.starts_with(&self.code.root) && is_writable(path)
