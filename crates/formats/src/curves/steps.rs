@@ -2,6 +2,7 @@
 
 mod evaluations;
 mod lengths;
+mod resumed;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,6 +101,8 @@ pub(super) struct Epochs {
     pub(super) length: Option<i64>,
     /// The total of a counter that goes on across epochs.
     pub(super) run_total: Option<i64>,
+    /// The last epoch, if no counter has started over yet.
+    pub(super) unfinished: Option<resumed::LastEpoch>,
 }
 
 /// Steps that go on across epochs.
@@ -111,9 +114,14 @@ pub(super) struct Steps {
     early: BTreeMap<Option<i64>, InnerCounter>,
     /// The totals of those counters, if a line about their epoch came after them.
     preceding: BTreeSet<Option<i64>>,
-    pub(super) epochs: Epochs,
+    epochs: Epochs,
     /// The length of an epoch in an earlier attempt.
     earlier_length: Option<i64>,
+    /// The last epoch of that attempt, until the first step of this one.
+    earlier_epoch: Option<resumed::LastEpoch>,
+    /// The epoch of the first step, if the steps of those before it are unknown.
+    counted_from: Option<i64>,
+    is_resumed: bool,
     /// A number that the program printed as the steps of an epoch.
     pub(super) stated_length: Option<i64>,
     /// The first length that was estimated from steps with gaps between them.
@@ -133,34 +141,23 @@ pub(super) struct Steps {
 }
 
 impl Steps {
-    /// The first epoch that a resumed job prints does not show whether it counts from 0 or 1. Taking 0 may leave a gap of one
-    /// epoch in the steps, but never repeats those of the earlier attempt.
-    pub(super) fn resumed() -> Self {
-        Self {
-            epochs: Epochs {
-                base: Some(0),
-                ..Epochs::default()
-            },
-            ..Self::default()
-        }
-    }
-
-    pub(super) fn count_as(&mut self, earlier: Epochs) {
-        self.epochs.base = earlier.base.or(self.epochs.base);
-        self.epochs.run_total = earlier.run_total;
-        self.earlier_length = earlier.length;
-    }
-
     /// In `step 50/1000, epoch 5/100`, both counters show the same progress, so the steps do not start over in each epoch.
     pub(super) fn compare_progress(&mut self, at: Position, epochs: i64) {
         if let (Some(epoch), Some(step), Some(total)) = (at.epoch, at.step, at.total)
-            && !self.counters.contains_key(&at.total)
             && total.checked_rem(epochs) == Some(0)
             && (1..total).contains(&step)
         {
             let finished = (step - 1) / (total / epochs);
-            let is_same = finished > 0 && (0..=1).contains(&(epoch - finished));
-            self.epochs.run_total = self.epochs.run_total.or(is_same.then_some(total));
+            let is_same = (0..=1).contains(&(epoch - finished));
+            let run_total = &mut self.epochs.run_total;
+            match self.counters.get(&at.total) {
+                None => *run_total = run_total.or((is_same && finished > 0).then_some(total)),
+                // The first line agreed by chance.
+                Some(counter) if !is_same && !counter.spans_run => {
+                    *run_total = run_total.filter(|known| *known != total);
+                }
+                Some(_) => {}
+            }
         }
     }
 
@@ -217,8 +214,8 @@ impl Steps {
             .counters
             .iter()
             .rfind(|(_, counter)| counter.offset > 0);
-        if let Some((epoch, (total, _))) = self.late_start.zip(adding) {
-            let effect = match total {
+        if let Some((epoch, (total, _))) = self.counted_from.or(self.late_start).zip(adding) {
+            let effect = match total.filter(|_| self.counted_from.is_none()) {
                 Some(_) => {
                     "assume that epochs count from 0; if they count from 1, the steps are one epoch too high"
                 }
@@ -254,12 +251,17 @@ impl Steps {
         if total == Some(step) && !self.counters.contains_key(&total) {
             return Some(epoch);
         }
+        self.follow_earlier_epoch(epoch, step, total);
         let epochs_before = (epoch - self.epochs.base.unwrap_or(0)).max(0);
         let is_of_run = total.is_some() && total == self.epochs.run_total;
         let earlier = self
             .earlier_length
             .filter(|length| total.is_none_or(|total| total == length - 1));
         let length = earlier.or(total).filter(|_| !is_of_run).unwrap_or(0);
+        let is_late = self.late_start.is_some() || self.is_resumed && epochs_before > 0;
+        if is_late && length == 0 && self.counters.is_empty() {
+            self.counted_from = Some(epoch);
+        }
         let start = || InnerCounter::new(epoch, step, epochs_before.saturating_mul(length));
         if self.counters.len() >= MAX_COUNTERS {
             self.counters.clear();

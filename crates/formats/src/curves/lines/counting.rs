@@ -29,11 +29,15 @@ impl Counting {
                 line.trim_end().rsplit('\r').next().unwrap_or_default(),
             ));
         }
-        let (of_text, of_dicts) = (metrics.text.steps.epochs, metrics.steps.epochs);
+        let (of_text, of_dicts) = (
+            metrics.text.steps.epochs_so_far(),
+            metrics.steps.epochs_so_far(),
+        );
         self.epochs = Epochs {
             base: of_text.base.or(of_dicts.base),
             length: of_text.length.or(of_dicts.length),
             run_total: of_text.run_total.or(of_dicts.run_total),
+            unfinished: of_text.unfinished.or(of_dicts.unfinished),
         };
         self.has_counters |= metrics.text.has_counters();
 
@@ -74,6 +78,61 @@ impl LineMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_attempt_that_resumes_after_one_epoch_follows_its_steps() {
+        for (form, first, expected, warning) in [
+            (
+                "Epoch [E/10], Step [S/600], Loss: 0.5",
+                &[100, 200][..],
+                700,
+                "",
+            ),
+            ("Epoch [E/10], Step [S/600], Loss: 0.5", &[100], 700, ""),
+            (
+                "iters: S, epoch: E | loss: 0.5\nEpoch: E, Steps: 250",
+                &[100, 200],
+                350,
+                "",
+            ),
+            ("[E, S] loss: 0.5", &[100, 200], 300, "estimates"),
+            ("epoch E step S loss 0.5", &[40, 80], 100, ""),
+        ] {
+            let line = |epoch: i64, step: i64| {
+                let form = form.replace("Epoch", "epoch").replace("Step", "step");
+                form.replace('E', &epoch.to_string())
+                    .replace('S', &step.to_string())
+                    + "\n"
+            };
+            let mut earlier = Counting::default();
+            earlier.read(
+                &String::from_iter(first.iter().map(|step| line(1, *step))),
+                Vec::new(),
+            );
+            let mut metrics = LineMetrics::new(Vec::new(), true).counting(earlier);
+            metrics.read_text(&line(2, 100));
+            assert_eq!(metrics.take(u64::MAX)[0].0.step, expected, "{form}");
+            let warnings = metrics.disorder().concat();
+            assert!(
+                warnings.contains(warning) && warnings.is_empty() == warning.is_empty(),
+                "{form}: {warnings}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_resumed_attempt_that_cannot_add_the_earlier_epochs_says_so() {
+        let mut earlier = Counting::default();
+        earlier.read("epoch 1 step 10 loss 0.5", Vec::new());
+        let mut metrics = LineMetrics::new(Vec::new(), true).counting(earlier);
+        metrics.read_text("epoch 4 step 50 loss 0.5\nepoch 5 step 10 loss 0.5");
+        assert!(
+            metrics
+                .disorder()
+                .concat()
+                .contains("count from that epoch")
+        );
+    }
 
     #[test]
     fn a_resumed_attempt_reads_a_total_as_the_first_did() {

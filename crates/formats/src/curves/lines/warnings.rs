@@ -168,6 +168,10 @@ mod tests {
                 "after the last line of an epoch",
             ),
             ("epoch 3 step N/9 loss 0.N", "count from 0"),
+            (
+                "epoch [1N/100] step [70/600] loss 0.N\nepoch [1N/100] step [500/600] loss 0.N",
+                "count from that epoch; a `global_step` gives exact ones",
+            ),
             ("[N, 0] loss: 0.N", "are estimates"),
             ("{'loss': 0.N, 'epoch': 0.N}", "numbered from 0"),
             (
