@@ -8,7 +8,7 @@ use regex::bytes::Regex;
 
 static LINE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(
-        r"(?i-u)^[ \t*#=\[<>|-]*(?:running |starting )?(epoch|episode|iteration|iter|generation|step *:) *#? *([:=]?) *(\d{1,15})(?: */ *(\d+))?[ \t*#=\]<>|:.-]*$",
+        r"(?i-u)^[ \t*#=\[<>|-]*(?:running |starting )?(epoch|round number|round|episode|iteration|iter|generation|step *:) *#? *([:=]?) *(\d{1,15})(?: */ *(\d+))?[ \t*#=\]<>|:.-]*$",
     )
     .expect("the tests compile it")
 });
@@ -52,7 +52,7 @@ impl LoneCounters {
         let is_setting = group(4).is_empty() && (!group(2).is_empty() || name.ends_with(':'));
         self.was_skipped = is_setting && value > 1 && !has_risen;
         (!self.was_skipped).then_some(match name {
-            "epoch" => Counter::Epoch(value),
+            "epoch" | "round" | "round number" => Counter::Epoch(value),
             _ => Counter::Step(value),
         })
     }

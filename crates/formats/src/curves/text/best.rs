@@ -73,6 +73,28 @@ mod tests {
     use crate::curves::text::tests::read;
 
     #[test]
+    fn the_best_value_in_a_message_of_early_stopping_is_at_the_best_epoch() {
+        for message in [
+            "early stopping at epoch 5, best epoch 2 (val_loss 0.2), weights restored",
+            "Early stopping at epoch 5. Best val_loss: 0.2 at epoch 2",
+            "Early stopping at epoch 5 (best epoch: 2, val_loss: 0.2)",
+            "Stopped at epoch 5; best was epoch 2 with val_loss=0.2",
+            "Training finished at epoch 5, best epoch 2: val_loss 0.2",
+            "Epoch 5: early stopping, restored epoch 2 (val_loss 0.2)",
+            "early stopping not triggered, best epoch 2 (val_loss 0.2)",
+        ] {
+            let points = read(&format!(
+                "epoch 2 val_loss 0.2\nepoch 5 val_loss 0.5\n{message}"
+            ));
+            let last = points.strip_prefix("val_loss@2=0.2 val_loss@5=0.5 best");
+            assert!(
+                last.is_some_and(|last| last.ends_with("val_loss@2=0.2")),
+                "{message}: {points}"
+            );
+        }
+    }
+
+    #[test]
     fn a_group_of_best_values_does_not_get_the_names_of_current_ones() {
         for (rest, expected) in [
             ("| best so far: val acc 0.8", "best_val_acc@4=0.8"),

@@ -14,6 +14,13 @@ pub(in crate::curves) const MAX_COUNTED_LINE_BYTES: usize = 8_000;
 /// Of a logger's prefix with a counter, or of a name on a line of its own.
 const MAX_START_BYTES: usize = 100;
 
+/// The numbers of a line with one of these are versions.
+const OF_VERSIONS: [&str; 3] = [
+    ": DeprecationWarning: ",
+    ": FutureWarning: ",
+    " upgrading to ",
+];
+
 static BAR: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"([0-9]+)%(?:\|[^|A-Za-z.]*(?:\||$)| [0-9]+/[0-9]+ \[[0-9:]+<)"));
 pub(in crate::curves) static KERAS_BAR: LazyLock<Regex> =
@@ -110,10 +117,7 @@ impl Filter {
             Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
                 Part::Readable(format!("{name} {line}").into())
             }
-            // Its numbers are versions.
-            _ if line.contains(": DeprecationWarning: ") || line.contains(": FutureWarning: ") => {
-                Part::Nothing
-            }
+            _ if OF_VERSIONS.iter().any(|part| line.contains(part)) => Part::Nothing,
             // The heading of `muster metrics`, which a job may run.
             _ if line.contains("  attempt ") && line.trim_end_matches('s').ends_with(" point") => {
                 Part::Nothing

@@ -101,9 +101,10 @@ static AT_K: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([a-z])(?:(?: at | ?@ ?)k ?= ?| @ ?)(\d+) ?:"));
 /// `recall @ 20 0.6`.
 static SPACED_AT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z]) @ (\d+ +\d*\.\d)"));
-/// `- loss - 0.91`, where the same dash separates the fields and a name from its value.
-static DASHED: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)( - (?:[a-z]+[ _])?(?:loss|acc|accuracy)) - (\d*\.\d)"));
+/// `- loss - 0.91` and `| loss - 0.91`, where a dash separates a name from its value.
+static DASHED: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)((?: -|\|) (?:[a-z]+[ _])?(?:loss|acc|accuracy)) - (\d*\.\d)")
+});
 /// The same in a progress bar, as in `, iou_score - 0.91`.
 static DASHED_IN_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(, [a-z]\w*) - (-?\d)"));
 /// `accuracy...0.91`, `acc.0.91` and `val/acc/0.91`.

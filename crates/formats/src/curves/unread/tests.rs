@@ -180,6 +180,7 @@ fn durations_settings_and_remarks_get_no_warning() {
         "  box_loss: 0.5",
         "{'loss': 'mse', 'dropout': 0.25}",
         "HTTP error 404",
+        "Before upgrading to Hydra 1.4, set version_base=\"1.3\" and test your application.",
         "Epoch: [0]  [N/5]  img/s: 2N.504304  loss: 1.8023",
         "loss 0.5\nadam_beta2=0.999,",
         "steps: N.5k, reward: 2\niter N.0e+03 loss 0.5",

@@ -10,14 +10,14 @@ use crate::curves::text::{COUNTER, compiled};
 /// `train_step 5`, `cur_epoch: 5`, `epoch_idx=5`, `iters: 5` and `epoch(5)`.
 static OWN: LazyLock<Regex> = LazyLock::new(|| {
     compiled(concat!(
-        r"(?-u)(^|[ \t|,;(\[])(?:(?:(?:i|cur|curr|current)_(epoch|step|iter|iteration|episode)|train_(step|iter)|(iter)s",
+        r"(?-u)(^|[ \t|,;(\[])(?:(?:(?:i|cur|curr|current)_(epoch|step|iter|iteration|episode)|(?:train|grad|update|optim)_(step|iter)|(iter)s",
         r"|(epoch|step|iter|episode)[_ ](?:idx|id|no\.?|num|number))[ :=]+(\d+)|(epoch|step|iter)\((\d+)\))([ \t|,;:/)\]])",
     ))
 });
 /// `n_episode` or `num_updates`, which are settings beside another counter or without a result.
 static COUNT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|(?:total_(?:time)?|num_time)(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
+        r"(?-u)(^|[ \t|,;(\[])(?:nb?_(epoch|iter|episode)|num_(update)s|(?:total_(?:time)?|num_time)(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
     )
 });
 /// `steps: 2k` or `steps: 1e+06`. Without the suffix, it may be the length of an episode.
@@ -84,6 +84,13 @@ static PLURALS: LazyLock<Regex> = LazyLock::new(|| {
 static EPISODES: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\bep( ?[:=] *\d+[km]?[ ,|]+)epo?ch\b"));
 
+/// `early stopping at epoch 17, best epoch 7`, whose results are those of the second epoch.
+static STOPPED: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)^(?<start>(?u:.)*?\b(?:stop\w*|training (?:finished|complete\w*|ended))\b(?u:.)*?)\b(?:best|restored)(?: was)?(?<rest> (?:(?u:.)*\b)?epoch[ :=]+\d)",
+    )
+});
+
 /// A string as R prints it.
 static OF_R: LazyLock<Regex> = LazyLock::new(|| compiled(r#"^\[1\] "(.*)"$"#));
 
@@ -96,9 +103,15 @@ pub(super) fn plain(line: &str) -> String {
         .replace(&OF_R.replace(line, "$1"), "|epoch $1|")
         .replace("round number", "round")
         .replace("epoche ", "epoch ");
+    let line = STOPPED.replace(&line, |found: &Captures<'_>| {
+        match parts(&found["start"]).any(is_result) {
+            true => found[0].to_owned(),
+            false => format!("best{}", &found["rest"]),
+        }
+    });
     let line = match line.contains("epoch") {
         true => OUTER.replace_all(&line, "$1 $2 "),
-        false => line.as_str().into(),
+        false => line.as_ref().into(),
     };
     let line = OF_OTHERS.replace_all(&line, "|");
     let line = BEFORE_FIRST.replace(&line, "[initial]");
