@@ -231,6 +231,22 @@ impl Steps {
         ))
     }
 
+    /// The steps before a counter that is first seen at this position.
+    fn initial_offset(&mut self, epoch: i64, step: i64, total: Option<i64>) -> i64 {
+        self.follow_earlier_epoch(epoch, step, total);
+        let epochs_before = (epoch - self.epochs.base.unwrap_or(0)).max(0);
+        let is_of_run = total.is_some() && total == self.epochs.run_total;
+        let earlier = self
+            .earlier_length
+            .filter(|length| total.is_none_or(|total| total == length - 1));
+        let length = earlier.or(total).filter(|_| !is_of_run).unwrap_or(0);
+        let is_late = self.late_start.is_some() || self.is_resumed && epochs_before > 0;
+        if is_late && length == 0 && self.counters.is_empty() {
+            self.counted_from = Some(epoch);
+        }
+        epochs_before.saturating_mul(length)
+    }
+
     pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
         if let Some(step) = step.filter(|_| epoch.is_none() && self.early.len() < MAX_COUNTERS) {
             let counter = self.early.entry(total);
@@ -251,18 +267,9 @@ impl Steps {
         if total == Some(step) && !self.counters.contains_key(&total) {
             return Some(epoch);
         }
-        self.follow_earlier_epoch(epoch, step, total);
-        let epochs_before = (epoch - self.epochs.base.unwrap_or(0)).max(0);
+        let offset = self.initial_offset(epoch, step, total);
         let is_of_run = total.is_some() && total == self.epochs.run_total;
-        let earlier = self
-            .earlier_length
-            .filter(|length| total.is_none_or(|total| total == length - 1));
-        let length = earlier.or(total).filter(|_| !is_of_run).unwrap_or(0);
-        let is_late = self.late_start.is_some() || self.is_resumed && epochs_before > 0;
-        if is_late && length == 0 && self.counters.is_empty() {
-            self.counted_from = Some(epoch);
-        }
-        let start = || InnerCounter::new(epoch, step, epochs_before.saturating_mul(length));
+        let start = || InnerCounter::new(epoch, step, offset);
         if self.counters.len() >= MAX_COUNTERS {
             self.counters.clear();
         }

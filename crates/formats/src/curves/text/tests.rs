@@ -62,16 +62,6 @@ fn results_get_the_counter_of_their_line() {
             Epoch 1: 100%|##| 2/2 [00:01<00:00, loss=0.75]",
             "loss@1=0.5 loss@1=0.5 after_epoch/loss@1=0.75",
         ),
-        (
-            "Epoch:  9 / 10 | loss - 0.5 | val_loss - 0.75",
-            "loss@9=0.5 val_loss@9=0.75",
-        ),
-        ("grad_step = 000004, loss = 0.5", "loss@4=0.5"),
-        ("nb_epoch: 3 , train_loss: 0.5", "train_loss@3=0.5"),
-        (
-            "---Round number: 0---\nloss: 0.5\n---Round number: 5---\nloss: 0.25",
-            "loss@0=0.5 loss@5=0.25",
-        ),
         ("Iteration 1, loss = 0.32", "loss@1=0.32"),
         (
             "global_step=500, episodic_return=[21.]",

@@ -51,3 +51,21 @@ fn the_step_of_a_pattern_may_be_abbreviated() {
         .map(|(point, _)| point.step);
     assert_eq!(Vec::from_iter(steps), [1_000, 1_100, 2_000_000]);
 }
+
+#[test]
+fn less_common_counters_and_separators_are_read() {
+    for (lines, expected) in [
+        (
+            "Epoch:  9 / 10 | loss - 0.5 | val_loss - 0.75",
+            "loss@9=0.5 val_loss@9=0.75",
+        ),
+        ("grad_step = 000004, loss = 0.5", "loss@4=0.5"),
+        ("nb_epoch: 3 , train_loss: 0.5", "train_loss@3=0.5"),
+        (
+            "---Round number: 0---\nloss: 0.5\n---Round number: 5---\nloss: 0.25",
+            "loss@0=0.5 loss@5=0.25",
+        ),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
