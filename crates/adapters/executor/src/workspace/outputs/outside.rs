@@ -138,10 +138,9 @@ impl Selection {
         for (path, error) in contents.unreadable {
             self.add(&format!("{prefix}{path}"), Seen::Unreadable(error));
         }
-        // The home is listed by itself, and so is its cache.
-        let is_own = |path: &&String| {
-            !path.starts_with(AttemptDirectory::HOME) && (prefix != HOME || *path != ".cache")
-        };
+        // muster's own directories hold uv's cache and the home. The home is listed by itself, and so is its cache.
+        let is_own =
+            |path: &&String| !path.starts_with(".muster") && (prefix != HOME || *path != ".cache");
         let Some(start) = plan.written else { return };
         for path in contents.caches.iter().filter(is_own) {
             let cache = temporary.join(below).join(path);
