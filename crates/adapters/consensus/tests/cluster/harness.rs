@@ -231,6 +231,12 @@ impl Cluster {
             handles[0].add_learner(node(number)).await.unwrap();
         }
         handles[0].set_voters(nodes(0..count), true).await.unwrap();
+
+        // A majority commits the change, so the other replicas may still have empty stores.
+        let index = handles[0].membership_index();
+        for handle in &handles {
+            handle.wait_applied(index, PATIENCE).await.unwrap();
+        }
         handles
     }
 }
