@@ -17,7 +17,7 @@ const SUMMARY: &str = "summary";
 /// The heading of results that are not those of the model.
 pub(super) const BASELINE: &str = "baseline";
 /// Starts the name of a result that a resumed attempt prints before any counter.
-const RESTORED: &str = "restored/";
+pub(super) const RESTORED: &str = "restored/";
 /// A plain name is expected to be that of lines with these words.
 const ORDINARY: &str = "step epoch table train training";
 

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use super::series::RESTORED;
+
 /// How long a line waits for its bar, and a bar for its line.
 const WAIT_MS: u64 = 1_000;
 /// A bar that was drawn this long before a line may belong to another line, which the script wrote through tqdm itself.
@@ -15,6 +17,8 @@ const CURSOR_UP: &str = "\u{1b}[A";
 
 /// Stands among the steps for a bar that no line has interrupted, as that of an evaluation between two trainings.
 const LONE_BAR: i64 = 0;
+/// Stands among the steps for a bar that a line has interrupted before its first update. It shows 0 even after a resume.
+const UNSTARTED_BAR: i64 = -1;
 
 pub(super) type Values = Vec<(String, f64)>;
 
@@ -30,10 +34,18 @@ pub(super) fn epoch_of(values: &Values) -> Option<u32> {
     format!("{epoch:.2}").replace('.', "").parse().ok() // It is negative, or no number.
 }
 
+/// A dict that waits for its step.
+#[derive(Debug)]
+pub(super) struct Logged {
+    pub(super) values: Values,
+    pub(super) at_ms: u64,
+    /// Its epoch is the integer 0. Transformers 4 rounds later epochs, so `0.0` may follow many steps.
+    pub(super) is_start: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Trainer {
-    /// With their times.
-    lines: VecDeque<(Values, u64)>,
+    lines: VecDeque<Logged>,
     steps: VecDeque<(i64, u64)>,
     is_erased: bool,
     /// When the latest other lines of standard output arrived.
@@ -64,7 +76,8 @@ pub(super) struct Trainer {
 }
 
 impl Trainer {
-    pub(super) fn add_line(&mut self, values: Values, now_ms: u64) {
+    pub(super) fn add_line(&mut self, line: Logged) {
+        let now_ms = line.at_ms;
         let is_of_other = |drawn: u64| {
             drawn + EARLY_MS <= now_ms
                 && self
@@ -77,7 +90,7 @@ impl Trainer {
         later.retain(|(_, drawn)| !is_of_other(*drawn));
         self.steps.append(&mut later);
         self.others.clear();
-        self.lines.push_back((values, now_ms));
+        self.lines.push_back(line);
     }
 
     pub(super) fn has_started(&self) -> bool {
@@ -151,13 +164,17 @@ impl Trainer {
             // A finished bar is drawn in the first row.
             self.lower_total.take_if(|own| is_complete && *own == total);
         } else if is_complete || !self.nested.contains(&total) {
+            let was_unstarted = self.top == Some((total, false));
             let has_progress = is_training && (1..total).contains(&step);
             self.top = Some((total, has_progress || self.top == Some((total, true))));
             self.lacks_bar &= !is_training;
             self.top_step.take_if(|_| step == 0);
-            if std::mem::take(&mut self.is_erased) && is_training && step > 0 {
+            let is_redrawn = std::mem::take(&mut self.is_erased) && is_training;
+            if is_redrawn && step > 0 {
                 self.top_step = Some(step);
                 self.steps.push_back((step, now_ms));
+            } else if is_redrawn && was_unstarted {
+                self.steps.push_back((UNSTARTED_BAR, now_ms));
             } else if is_training && is_complete && step == total && self.top_step.is_none() {
                 self.top_step = Some(LONE_BAR);
                 self.steps.push_back((LONE_BAR, now_ms));
@@ -184,29 +201,37 @@ impl Trainer {
     /// The lines whose steps are known, or will not become known.
     pub(super) fn ready(&mut self, now_ms: u64) -> Vec<(Values, Option<i64>)> {
         let mut ready = Vec::new();
-        while let Some((values, at)) = self.lines.front() {
+        while let Some(line) = self.lines.front() {
+            let (values, at, is_start) = (&line.values, line.at_ms, line.is_start);
             self.steps
-                .retain(|(_, drawn)| drawn.saturating_add(WAIT_MS) >= *at);
-            let is_start = values
-                .iter()
-                .any(|(name, value)| name == "epoch" && *value == 0.0);
+                .retain(|(_, drawn)| drawn.saturating_add(WAIT_MS) >= at);
             let epoch = epoch_of(values);
             let may_be_own = epoch == self.last_epoch
                 && self.last_step.is_some()
                 && (values.iter()).all(|(name, _)| name != "loss" && name != "train_runtime");
-            while !may_be_own
-                && self
-                    .steps
-                    .front()
-                    .is_some_and(|(step, _)| *step == LONE_BAR)
-            {
-                self.steps.pop_front();
+            let is_of_other = |(step, _): &mut (i64, u64)| match *step {
+                LONE_BAR => !may_be_own,
+                UNSTARTED_BAR => !is_evaluation(values),
+                _ => false,
+            };
+            while self.steps.pop_front_if(is_of_other).is_some() {}
+
+            let is_unstarted = |(step, _): &mut (i64, u64)| *step == UNSTARTED_BAR;
+            let is_opening = self.steps.pop_front_if(is_unstarted).is_some();
+            if is_opening && !is_start {
+                // Nothing shows the step of the checkpoint.
+                let restored =
+                    |(name, value): &(String, f64)| (format!("{RESTORED}{name}"), *value);
+                ready.push((values.iter().map(restored).collect(), Some(0)));
+                self.lines.pop_front();
+                continue;
             }
             let step = match self.steps.front() {
+                _ if is_opening => Some(0),
                 // The script has printed an evaluation of the finished training, and the next bar is not this line's.
                 Some((LONE_BAR, _)) => self.steps.pop_front().and(self.last_step),
-                // Its bar at step 0 cannot be told from a new one.
-                Some(_) if is_start && values.iter().all(|(name, _)| name != "loss") => Some(0),
+                // The script has printed an evaluation before the training.
+                Some(_) if is_start => Some(0),
                 Some(_) => self.steps.pop_front().map(|(step, _)| step),
                 None if self.lacks_bar
                     || at.saturating_add(WAIT_MS) < now_ms
@@ -226,7 +251,7 @@ impl Trainer {
                     .filter(|_| step > Some(0))
                     .map(|values| (values, Some(0))),
             );
-            ready.extend(self.lines.pop_front().map(|(values, _)| (values, step)));
+            ready.extend(self.lines.pop_front().map(|line| (line.values, step)));
         }
         if self.lines.is_empty() && !self.summary.is_empty() {
             ready.push((std::mem::take(&mut self.summary), self.last_step));
@@ -301,6 +326,48 @@ mod tests {
                 LineMetrics::points_in(&text.concat()).filter(|point| point.tag.ends_with("loss"));
             assert_eq!(Vec::from_iter(points.map(|point| point.step)), expected);
         }
+    }
+
+    #[test]
+    fn the_opening_evaluation_of_a_resumed_training_takes_no_later_step() {
+        let bar = |step: i64| format!(" 33%|###   | {step}/18 [00:01<00:02, 3it/s]\n");
+        let logged = |step, fields: &str| format!("{:40}\n{{{fields}}}\n{}", "", bar(step));
+        let evaluation = |name, epoch| {
+            format!("'eval_{name}loss': '2.5', 'eval_{name}runtime': '0.1', 'epoch': {epoch}")
+        };
+        for (epoch, first) in [
+            ("0", "eval_a_loss@0 eval_b_loss@0"),
+            ("'1.182'", "restored/eval_a_loss@0 restored/eval_b_loss@0"),
+        ] {
+            let text = [
+                bar(0),
+                logged(0, &evaluation("a_", epoch)),
+                logged(0, &evaluation("b_", epoch)),
+                logged(9, "'loss': '2.0', 'epoch': '1.545'"),
+                logged(12, &evaluation("a_", "'2'")),
+            ];
+            let points = LineMetrics::points_in(&text.concat())
+                .filter(|point| point.tag.ends_with("loss"))
+                .map(|point| format!("{}@{}", point.tag, point.step));
+            assert_eq!(
+                Vec::from_iter(points).join(" "),
+                format!("{first} loss@9 eval_a_loss@12")
+            );
+        }
+    }
+
+    #[test]
+    fn an_early_evaluation_whose_epoch_is_rounded_to_zero_has_its_step() {
+        let bar = |step: i64| format!("  1%|      | {step}/4000 [00:01<00:02, 3it/s]\n");
+        let logged = |step, fields| format!("{:40}\n{{{fields}, 'epoch': 0.0}}\n{}", "", bar(step));
+        let text = [
+            bar(0),
+            logged(6, "'eval_loss': 2.5, 'eval_runtime': 0.1"),
+            logged(10, "'loss': 2.0"),
+        ];
+        let points = LineMetrics::points_in(&text.concat());
+        let steps = points.filter_map(|point| point.tag.ends_with("loss").then_some(point.step));
+        assert_eq!(Vec::from_iter(steps), [6, 10]);
     }
 
     #[test]

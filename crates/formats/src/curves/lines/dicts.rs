@@ -5,7 +5,7 @@ use crate::curves::fields::{self, Fields};
 use crate::curves::kinds::{in_split, own_label};
 use crate::curves::steps::Position;
 use crate::curves::text::position_in;
-use crate::curves::trainer::is_evaluation;
+use crate::curves::trainer::{Logged, is_evaluation};
 use crate::curves::{names, tables};
 use crate::events::Scalar;
 
@@ -24,9 +24,9 @@ impl LineMetrics {
         let epoch = items
             .split_once("epoch': ")
             .and_then(|(_, rest)| rest.split([',', '}']).next());
-        let is_of_trainer = epoch.is_some_and(|epoch| {
-            epoch.parse::<i64>().is_err() || epoch == "0" && is_evaluation(&values)
-        }) && own.step.is_none();
+        let is_start = epoch == Some("0") && is_evaluation(&values);
+        let is_fraction = epoch.is_some_and(|epoch| epoch.parse::<i64>().is_err());
+        let is_of_trainer = (is_start || is_fraction) && own.step.is_none();
         let is_result = fields::are_results(&values);
         if own == Position::default() || is_of_trainer {
             own = position_in(before);
@@ -62,7 +62,11 @@ impl LineMetrics {
             }
         }
         if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
-            self.trainer.add_line(values, at_ms);
+            self.trainer.add_line(Logged {
+                values,
+                at_ms,
+                is_start,
+            });
         } else if let Some(step) = self.steps.of(own) {
             self.add_at_position(values, (own, step), Form::Counted);
         } else {
