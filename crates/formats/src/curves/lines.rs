@@ -7,6 +7,7 @@ mod dicts;
 mod keras;
 mod lightning;
 mod overwritten;
+mod own_output;
 mod patterns;
 mod stacked;
 mod unnamed;
@@ -107,6 +108,7 @@ pub struct LineMetrics {
     keras: keras::Keras,
     lightning: lightning::Lightning,
     unnamed: unnamed::Unnamed,
+    own_output: own_output::OwnOutput,
     wrapped: Option<wrapped::Message>,
     trainer: Trainer,
     trainer_runs: TrainerRuns,
@@ -175,6 +177,7 @@ impl LineMetrics {
             && !has_marks
             && self.text.filter == Filter::Any
             && self.wrapped.is_none()
+            && !self.own_output.needs(line)
             && self.stacked.is_empty()
             && !self.text.boxes.is_open()
             && !self.text.columns.is_open()
@@ -302,6 +305,9 @@ impl LineMetrics {
     }
 
     fn read_ordinary(&mut self, line: &str) {
+        if self.own_output.claims(line) {
+            return;
+        }
         let scalars = self.text.read(line);
         let mut scalars = self.keras.settle(line, scalars, self.text.has_counters());
         for message in self.keras.messages_before(line) {

@@ -118,10 +118,6 @@ impl Filter {
                 Part::Readable(format!("{name} {line}").into())
             }
             _ if OF_VERSIONS.iter().any(|part| line.contains(part)) => Part::Nothing,
-            // The heading of `muster metrics`, which a job may run.
-            _ if line.contains("  attempt ") && line.trim_end_matches('s').ends_with(" point") => {
-                Part::Nothing
-            }
             _ if ARGUMENTS.is_match(line) => {
                 let rest = COMMAND
                     .captures(line)

@@ -392,11 +392,6 @@ fn a_fraction_that_counts_something_else_is_no_step() {
 }
 
 #[test]
-fn the_heading_of_another_runs_curve_is_no_result() {
-    assert_eq!(read("teexaa49  attempt 1  val_loss  80 points"), "");
-}
-
-#[test]
 fn a_final_result_follows_the_last_step_of_any_form() {
     let text = "step 3 val loss 0.5\nmetric: loss=2 step=3\nmetric: loss=1 step=5\ntest acc 0.75";
     assert!(read(text).ends_with("test_acc@5=0.75"), "{}", read(text));
