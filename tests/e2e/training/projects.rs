@@ -141,6 +141,20 @@ fn install_a_project(with_uv: bool) {
             .err
             .contains("environment: built")
     );
+    run_through_the_checkouts_environment(&node, &code);
+}
+
+fn run_through_the_checkouts_environment(node: &Node, code: &std::path::Path) {
+    let mut venv = std::process::Command::new("python3");
+    venv.args(["-m", "venv", "--without-pip"]);
+    crate::harness::run(venv.arg(code.join(".venv")), "venv").success();
+    write(code, &[(".venv/bin/lab-train", "")]);
+    let script = ".venv/bin/lab-train; .venv/bin/python -c 'import lab; lab.main()'
+. .venv/bin/activate; lab-train";
+    assert_eq!(
+        follow(node, code, &["--", "sh", "-c", script]).success(),
+        "2.3 1.0 4.0 2\n".repeat(3)
+    );
 }
 
 #[test]

@@ -90,6 +90,28 @@ impl Environments {
         }
     }
 
+    /// Adds the commands of the installed project to the environment's path in the checkout, `link`.
+    ///
+    /// # Errors
+    /// The links could not be created.
+    pub(crate) async fn link_scripts(
+        &self,
+        provided: &Provided,
+        paths: &ProjectPaths,
+        link: &str,
+        say: &mpsc::Sender<Vec<Line>>,
+    ) -> Result<(), Failure> {
+        let scripts = tokio::fs::metadata(paths.prefix.join("bin")).await;
+        if scripts.is_err() {
+            return Ok(());
+        }
+        let (shared, prefix) = (text(&provided.path), text(&paths.prefix));
+        let script = include_str!("link_scripts.sh");
+        let step = ["/bin/sh", "-c", script, "sh", &shared, &prefix, link].map(str::to_owned);
+        self.run_in_tree(&provided.job, step.into(), (paths, &[]), say)
+            .await
+    }
+
     async fn run_in_tree(
         &self,
         job: &Job,

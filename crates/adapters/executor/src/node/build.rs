@@ -18,8 +18,8 @@ use super::{Event, Shared};
 use crate::attempt::protocol::Request;
 use crate::environments::activation::Activation;
 use crate::environments::image::Image;
-use crate::environments::project::{PREFIX_VARIABLE, has_project};
-use crate::environments::{Line, Provided, Source};
+use crate::environments::project::{PREFIX_VARIABLE, ProjectPaths, has_project};
+use crate::environments::{Environments, Line, Provided, Source};
 use crate::environments::{uv_lock, uv_wrapper};
 use crate::os::accounts::{Account, open_path};
 use crate::os::clock::{boottime_ms, wall_clock};
@@ -169,7 +169,7 @@ pub(super) async fn workspace_and_packages(
         let additions = &mut workspace.plan.additions;
         additions.fallback.clone_from(&provided.fallback);
         additions.warnings.extend(code_warning(spec, &provided));
-        link_environment(spec, &provided.path, &attempt.directory.work())
+        let link = link_environment(spec, &provided.path, &attempt.directory.work())
             .map_err(PrepareError::Directory)?;
         let spec = provided.spec();
         let mut packages = packages_in(attempt, spec, &provided, &workspace);
@@ -181,13 +181,7 @@ pub(super) async fn workspace_and_packages(
         let paths = workspace.project_paths(&attempt.directory);
         packages.project = Some(text(&paths.prefix));
         if has_project(spec) {
-            let given = start.wanted.spec.filled_variables();
-            let install = async {
-                environments
-                    .install_project(&provided, (&paths, &given), &say)
-                    .await
-                    .map_err(PrepareError::Environment)
-            };
+            let install = Box::pin(install(environments, start, &provided, &paths, link, &say));
             if unless_stopped(shared, attempt, requests, install).await? {
                 packages.import_paths.clear();
             }
@@ -200,6 +194,25 @@ pub(super) async fn workspace_and_packages(
         tracing::error!(%error, token = %attempt.token, "cannot record the build log");
     }
     outcome
+}
+
+/// Returns false if the project must be imported from its directory instead.
+async fn install(
+    environments: &Arc<Environments>,
+    start: &StartAttempt,
+    provided: &Provided,
+    paths: &ProjectPaths,
+    link: Option<String>,
+    say: &mpsc::Sender<Vec<Line>>,
+) -> Result<bool, PrepareError> {
+    let given = start.wanted.spec.filled_variables();
+    let installed = environments.install_project(provided, (paths, &given), say);
+    let is_installed = installed.await.map_err(PrepareError::Environment)?;
+    if let Some(link) = link {
+        let linked = environments.link_scripts(provided, paths, &link, say);
+        linked.await.map_err(PrepareError::Environment)?;
+    }
+    Ok(is_installed)
 }
 
 fn source_of(start: &StartAttempt) -> Option<Source> {
@@ -222,30 +235,31 @@ fn code_warning(
     })
 }
 
-/// Makes `.venv/bin/python` work, or wherever the submitter has the environment in the checkout.
+/// Makes `.venv/bin/python` work, or wherever the submitter has the environment in the checkout. Returns the path of the link.
 fn link_environment(
     EnvironmentSpec::V1(spec): &EnvironmentSpec,
     environment: &std::path::Path,
     work: &std::path::Path,
-) -> std::io::Result<()> {
+) -> std::io::Result<Option<String>> {
     let Some(file) = spec
         .files
         .iter()
         .find(|file| file.path == EnvironmentSpec::LINK)
     else {
-        return Ok(());
+        return Ok(None);
     };
-    let path = String::from_utf8_lossy(&file.content);
+    let path = String::from_utf8_lossy(&file.content).into_owned();
     types::validate_tree_path(&path).map_err(std::io::Error::other)?;
-    match work.join(&*path).symlink_metadata() {
-        Ok(_) => Ok(()), // It was submitted with the code.
-        Err(_absent) => Attacher::default().attach(&Attachment {
-            source: environment.to_owned(),
-            root: work.to_owned(),
-            may_copy: false,
-            path: (*path).into(),
-        }),
+    if work.join(&path).symlink_metadata().is_ok() {
+        return Ok(None); // It was submitted with the code.
     }
+    Attacher::default().attach(&Attachment {
+        source: environment.to_owned(),
+        root: work.to_owned(),
+        may_copy: false,
+        path: (&path).into(),
+    })?;
+    Ok(Some(path))
 }
 
 async fn unless_stopped<T>(
