@@ -331,6 +331,9 @@ fn credentials_in_a_dotenv_file_that_git_does_not_ignore_get_a_warning() {
 fn other_untracked_files_with_credentials_get_a_warning() {
     let lab = Lab::new();
     let node = lab.one();
+    let body = "abc123".repeat(11);
+    let private_key = format!(r#"{{"a":"-----BEGIN PRIVATE KEY-----\n{body}\n"}}"#);
+    let hub_token = format!("hf_{}", "aB".repeat(17));
     for (name, text, is_warned) in [
         (".env.production", "hub_token=abc123", true),
         ("conf/site.env", "DB=postgres://me:abc123@db/study", true),
@@ -359,6 +362,26 @@ fn other_untracked_files_with_credentials_get_a_warning() {
         ("tokenizer.json", r#"{"pad_token":"abc123"}"#, false),
         ("secrets.pyi", "def token_hex(nbytes: int) -> str", false),
         ("secrets.py", "API_KEY = os.environ['API_KEY']", false),
+        ("env.sh", "export HUB_TOKEN=abc123", true),
+        (
+            "clearml.conf",
+            "api {\n\"secret_key\" = \"abc123\"\n}",
+            true,
+        ),
+        ("study-4f2a.json", &private_key, true),
+        ("hub", &hub_token, true),
+        ("login.py", &format!("login('{hub_token}')"), true),
+        (
+            "rootkey.csv",
+            &format!("ID,Key\nAKIA{},a", "B".repeat(16)),
+            true,
+        ),
+        (
+            "load.py",
+            "hf_hub_download_with_a_name_as_long_as_a_token()",
+            false,
+        ),
+        ("keys.py", "START = '-----BEGIN PRIVATE KEY-----'", false),
     ] {
         let root = checkout(&lab, &[(name, text)]);
         let said = ran(&node, &root, "true", &[]).said;

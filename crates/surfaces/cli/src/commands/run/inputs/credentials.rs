@@ -1,11 +1,27 @@
 //! Recognizes credentials among variables, and in submitted files.
 
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
 use types::SourceTree;
 
 use crate::capture::Capture;
 
 const MAX_FILE_BYTES: u64 = 64 << 10;
 const MAX_WARNINGS: usize = 5;
+/// Of the files whose names do not suggest credentials, only so many near the root are read.
+const MAX_OTHER_FILES: usize = 200;
+/// How the keys of Hugging Face, GitHub, GitLab, `OpenAI`, Anthropic and AWS start, and how many characters follow.
+const KEY_FORMATS: [(&str, RangeInclusive<usize>); 8] = [
+    ("hf_", 34..=34),
+    ("ghp_", 36..=36),
+    ("github_pat_", 82..=82),
+    ("glpat-", 20..=99),
+    ("sk-proj-", 40..=200),
+    ("sk-ant-", 40..=200),
+    ("AKIA", 16..=16),
+    ("ASIA", 16..=16),
+];
 const MIN_KEY_BYTES: usize = 16;
 /// A part of the name ends in one, as in `APIKEY` but not in `KEYPOINTS` or `MAX_TOKENS`.
 const CREDENTIAL_WORDS: [&str; 9] = [
@@ -38,8 +54,8 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
 
 /// Whether a file of this name commonly holds credentials. Other settings have too many harmless `token`s and `key`s.
 fn may_hold_credentials(name: &str) -> bool {
-    const WORDS: &str = "env envrc netrc pgpass pypirc token kaggle secret secrets credentials pem key rsa ecdsa ed25519";
-    const EXTENSIONS: &str = "env json yaml yml toml ini cfg conf txt pem key";
+    const WORDS: &str = "env envrc netrc pgpass pypirc token kaggle clearml secret secrets credentials pem key rsa ecdsa ed25519";
+    const EXTENSIONS: &str = "env json yaml yml toml ini cfg conf txt pem key sh";
     const HARMLESS: &str = "example sample template dist pub";
     let words = Vec::from_iter(name.split(['.', '_', '-']));
     let has = |list: &str| list.split(' ').any(|word| words.contains(&word));
@@ -60,6 +76,30 @@ fn is_key(value: &str) -> bool {
         && value
             .split(|letter: char| !letter.is_ascii_alphanumeric())
             .any(is_random)
+}
+
+/// What a file of any name holds, if that is a credential in a well-known format.
+fn known_credential(text: &str) -> Option<&'static str> {
+    const MIN_PEM_LINE_BYTES: usize = 64;
+    let is_base64 = |letter: char| letter.is_ascii_alphanumeric() || "+/".contains(letter);
+    let has_private_key = text
+        .split_once("PRIVATE KEY-----")
+        .is_some_and(|(_, body)| {
+            (body.split(|letter| !is_base64(letter))).any(|line| line.len() >= MIN_PEM_LINE_BYTES)
+        });
+    let is_token = |word: &str| {
+        KEY_FORMATS.iter().any(|(start, length)| {
+            let rest = word.strip_prefix(start).unwrap_or_default();
+            length.contains(&rest.len())
+                && rest.contains(|letter: char| letter.is_ascii_uppercase())
+        })
+    };
+    let mut words =
+        text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_-".contains(letter));
+    match has_private_key {
+        true => Some("a private key"),
+        false => words.any(is_token).then_some("a key"),
+    }
 }
 
 /// The names of the credentials that have a value in the file `path`, which has lines or JSON of names and values.
@@ -103,23 +143,33 @@ fn credentials_in<'a>(path: &str, text: &'a str) -> Vec<&'a str> {
 ///
 /// `prefix` is the path of an included directory, or empty for the code.
 pub(in super::super) fn credential_warnings(code: &Capture, prefix: &str) -> Vec<String> {
-    let is_suspect = |path: &&str| {
-        may_hold_credentials(path.rsplit('/').next().unwrap_or(path))
-            && (code.root.join(path).metadata()).is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
-    };
-    let mut suspects = code.captured_paths().filter(is_suspect).peekable();
-    let Some(SourceTree::V1 { git, .. }) = suspects.peek().and_then(|_| code.decoded_tree()) else {
+    let Some(SourceTree::V1 { git, .. }) = code.decoded_tree() else {
         return Vec::new();
     };
-    let is_untracked =
-        |path: &&str| (git.as_ref()).is_none_or(|git| git.untracked.iter().any(|one| one == path));
+    let untracked =
+        (git.as_ref()).map(|git| BTreeSet::from_iter(git.untracked.iter().map(String::as_str)));
+    let is_untracked = |path: &&str| untracked.as_ref().is_none_or(|paths| paths.contains(path));
+    let is_suspect = |path: &str| may_hold_credentials(path.rsplit('/').next().unwrap_or(path));
+    let (suspects, mut others): (Vec<_>, Vec<_>) =
+        (code.captured_paths().filter(is_untracked)).partition(|path| is_suspect(path));
+    others.sort_by_cached_key(|path| path.matches('/').count());
+    others.truncate(MAX_OTHER_FILES);
+
     let lists = match prefix {
         "" => ".gitignore or .musterignore",
         _ => ".musterignore",
     };
     let warning_of = |path: &str| {
-        let text = formats::text::read(&code.root.join(path)).unwrap_or_default(); // Then it has no credentials.
-        let names = credentials_in(path, &text);
+        let file = code.root.join(path);
+        file.metadata()
+            .into_iter()
+            .find(|found| found.is_file() && found.len() <= MAX_FILE_BYTES)?;
+        let text = formats::text::read(&file).unwrap_or_default(); // Then it has no credentials.
+        let mut names = match is_suspect(path) {
+            true => credentials_in(path, &text),
+            false => Vec::new(),
+        };
+        names.extend(known_credential(&text).filter(|_| names.is_empty()));
         (!names.is_empty()).then(|| {
             format!(
                 "{prefix}{path} is submitted with {}, which others can then read; add it to {lists}, and use `--secret`",
@@ -127,6 +177,6 @@ pub(in super::super) fn credential_warnings(code: &Capture, prefix: &str) -> Vec
             )
         })
     };
-    let warnings = suspects.filter(is_untracked).filter_map(warning_of);
+    let warnings = suspects.into_iter().chain(others).filter_map(warning_of);
     warnings.take(MAX_WARNINGS).collect()
 }
