@@ -145,6 +145,19 @@ fn the_memory_in_the_name_of_a_gpu_is_requested() {
 }
 
 #[test]
+fn a_replaced_directive_is_named_and_gpu_memory_is_no_gpu() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "#SBATCH --gres=gpu:1\n#SBATCH --gres=gpumem:20\n";
+    let root = checkout(&lab, &[("job.sh", script)]);
+    let said = node
+        .muster(&["run", "--source", root.to_str().unwrap(), "bash", "job.sh"])
+        .err;
+    let ignored = "ignored: --gres gpu:1 (a later line replaces it), --gres gpumem:20\n";
+    assert!(said.contains(ignored), "{said}");
+}
+
+#[test]
 fn a_malformed_gpu_count_is_not_taken_for_one() {
     let lab = Lab::new();
     let root = checkout(&lab, &[("job.sh", "#SBATCH --gres=gpu:h100:4x\n")]);

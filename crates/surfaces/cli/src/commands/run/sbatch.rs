@@ -39,8 +39,13 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
             .iter()
             .any(|(other, _)| long_name(other) == long_name(&directives[at].0))
     };
-    let last = (0..directives.len()).filter(|at| !is_overridden(*at));
-    let mut directives = Vec::from_iter(last.map(|at| directives[at].clone()));
+    let (earlier, last): (Vec<_>, Vec<_>) =
+        (0..directives.len()).partition(|at| is_overridden(*at));
+    ignored.extend(earlier.into_iter().map(|at| {
+        let (name, value) = &directives[at];
+        format!("{name} {value} (a later line replaces it)")
+    }));
+    let mut directives = Vec::from_iter(last.into_iter().map(|at| directives[at].clone()));
     // These multiply what others set.
     directives.sort_by_key(|(name, _)| {
         ["--cpus-per-gpu", "--mem-per-cpu", "--mem-per-gpu"]
@@ -94,6 +99,11 @@ fn consequence(name: &str) -> &'static str {
     }
 }
 
+/// The `:a100:2` of the resource `gpu:a100:2`. Sites also define resources such as `gpumem`.
+fn gpu_request(resource: &str) -> Option<&str> {
+    (resource.strip_prefix("gpu")).filter(|rest| rest.is_empty() || rest.starts_with(':'))
+}
+
 /// What has no effect in a directive that was applied.
 fn ignored_parts(name: &str, value: &str) -> Vec<String> {
     match name {
@@ -103,7 +113,7 @@ fn ignored_parts(name: &str, value: &str) -> Vec<String> {
                 .map(|(_, limit)| format!("the limit %{limit}")),
         ),
         "--gres" => {
-            let others = value.split(',').filter(|item| !item.starts_with("gpu"));
+            let others = value.split(',').filter(|item| gpu_request(item).is_none());
             Vec::from_iter(others.map(|item| format!("the resource {item}")))
         }
         "--export" => {
@@ -229,7 +239,7 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
         ),
         "--gres" | "--gpus" | "-G" | "--gpus-per-node" | "--gpus-per-task" => {
             let request = if name == "--gres" {
-                let mut gpus = value.split(',').filter_map(|item| item.strip_prefix("gpu"));
+                let mut gpus = value.split(',').filter_map(gpu_request);
                 gpus.next().filter(|_| gpus.next().is_none())?
             } else {
                 value
