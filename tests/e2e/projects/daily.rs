@@ -257,3 +257,16 @@ fn muster_inside_a_job_looks_for_no_input_of_its_own() {
     assert!(!shown.contains("looked for"), "{shown}");
     assert!(!job.log.contains("warning"), "{}", job.log);
 }
+
+#[test]
+fn a_job_that_ended_in_the_queue_is_not_said_to_wait() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = node.muster(&["run", "--no-source", "--constraint", "a=1", "true"]);
+    let id = id.out.trim();
+    node.muster(&["stop", id]).success();
+    for command in ["get", "metrics", "usage"] {
+        let said = node.muster(&[command, id]).err;
+        assert!(said.contains("ended before it started"), "{said}");
+    }
+}

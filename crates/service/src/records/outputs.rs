@@ -408,6 +408,7 @@ fn attempt_with_outputs(
             format!("muster clone {id} --output . runs it again and keeps its files"),
         ));
     }
+    super::samples::check_started(experiment, "no-outputs")?;
     let attempts = experiment.attempts.iter();
     let mut open = attempts.filter(|one| asked(one) && one.end.is_none());
     if open.next().is_some() || experiment.attempts.is_empty() {

@@ -275,6 +275,21 @@ fn only_samples(records: Vec<Record>) -> impl Iterator<Item = Taken> {
     records.into_iter().filter_map(taken)
 }
 
+/// Fails with `code` if the experiment has ended in the queue, so that nobody is told to wait for it.
+pub(super) fn check_started(
+    experiment: &Experiment,
+    code: &'static str,
+) -> Result<(), ServiceError> {
+    match &experiment.phase {
+        state_machine::ExperimentPhase::Ended { cause, .. } if experiment.attempts.is_empty() => {
+            let message = format!("{} ended before it started: {cause}", experiment.id);
+            Err(ServiceError::new(ErrorKind::NotFound, code, message)
+                .hint(format!("muster rerun {} submits it again", experiment.id)))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The attempt of this number, or the last.
 pub(crate) fn find_attempt(
     experiment: &Experiment,
@@ -284,6 +299,7 @@ pub(crate) fn find_attempt(
     let missing = |message: String, hint: String| {
         ServiceError::new(ErrorKind::NotFound, "no-attempt", message).hint(hint)
     };
+    check_started(experiment, "no-attempt")?;
     let Some(last) = experiment.attempts.last() else {
         return Err(missing(
             format!("experiment {id} was not placed yet, so it has no records"),
