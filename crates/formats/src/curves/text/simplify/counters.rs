@@ -80,6 +80,10 @@ static PLURALS: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)^epochs ?: *(\d+)[ ,|]+iterations ?: *(\d+[ ,|]+\w*loss ?: *-?\d*\.\d)")
 });
 
+/// The optimizer's updates at the end of a line of fairseq, which count through all epochs.
+static UPDATES: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\bepoch \d+(?u:.)*loss[ =](?u:.)*[,|] )num_updates([ =]\d)"));
+
 /// `ep:20 epch:0.40`, where the first counts episodes.
 static EPISODES: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\bep( ?[:=] *\d+[km]?[ ,|]+)epo?ch\b"));
@@ -117,6 +121,7 @@ pub(super) fn plain(line: &str) -> String {
     let line = BEFORE_FIRST.replace(&line, "[initial]");
     let line = IT_AFTER_EPOCH.replace(&line, "${1}iter $2");
     let line = PLURALS.replace(&line, "epoch $1 global step $2");
+    let line = UPDATES.replace(&line, "${1}global_step$2");
     let line = EPISODES.replace(&line, "episodes${1}epoch");
     let line = RANK.replace(&line, "$1");
     let line = FRACTION.replace_all(&line, "$1 [$2$3]");

@@ -461,3 +461,14 @@ fn a_keras_bar_that_a_message_interrupts_gives_no_point() {
         assert_eq!(read(&lines), "loss@1=0.5");
     }
 }
+
+#[test]
+fn a_count_of_updates_after_an_epochs_results_is_their_step() {
+    let lines = "epoch 002:  50 / 120 loss=4.5, num_updates=168, lr=0.1\n\
+        epoch 002 | valid on 'valid' subset | loss 5.5 | num_updates 236\n\
+        epoch 003:  50 / 120 loss=3.5, num_updates=286, lr=0.1";
+    let points = read(lines);
+    for expected in ["loss@168=4.5", "loss@236=5.5", "loss@286=3.5"] {
+        assert!(points.contains(expected), "{points}");
+    }
+}
