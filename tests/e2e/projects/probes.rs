@@ -127,3 +127,35 @@ fn an_ignored_result_that_the_code_tests_tries_or_lists_is_named() {
         );
     }
 }
+
+#[test]
+fn a_tested_file_in_the_home_or_far_above_is_named_however_its_path_is_built() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let home = lab.path().join("person");
+    let (settings, far) = ("~/.config/lab/a.toml,", "../../far/a.txt, which");
+    for (path, expected) in [
+        ("Path.home() / '.config' / APP / 'a.toml'", settings),
+        ("'%s/.config/lab/a.toml' % expanduser('~')", settings),
+        ("f'{environ[\"HOME\"]}/.config/{APP}/a.toml'", settings),
+        (
+            "join(getenv('XDG_CONFIG_HOME') or Path.home() / '.config', APP, 'a.toml')",
+            settings,
+        ),
+        ("Path.home() / '.config' / APP / 'absent.toml'", ""),
+        ("'../../%s/a.txt' % 'far'", far),
+        ("'{}/far/a.txt'.format(ROOT)", far),
+        ("getcwd().split('parent')[0] + name", "name of the checkout"),
+    ] {
+        let code = format!("APP = 'lab'\nROOT = '../..'\np = {path}\nexists(p)");
+        let files = [
+            ("t.py", code.as_str()),
+            ("../../far/a.txt", "1"),
+            ("../../person/.config/lab/a.toml", "1"),
+        ];
+        let variables = [("HOME", home.to_str().unwrap())];
+        let said = ran(&node, &checkout(&lab, &files), "true t.py", &variables).said;
+        let is_right = said.contains(expected) && said.contains("warning") != expected.is_empty();
+        assert!(is_right, "{path}: {said}");
+    }
+}

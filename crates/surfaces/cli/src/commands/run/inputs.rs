@@ -115,6 +115,8 @@ struct Scan<'a> {
     written: BTreeSet<PathBuf>,
     /// The code does something else if one of these paths exists.
     tested: BTreeSet<PathBuf>,
+    /// The same for files in the submitter's home, relative to that.
+    tested_in_home: BTreeSet<String>,
     /// Small submitted files that the code names. They may be templates.
     texts: BTreeSet<PathBuf>,
     /// The extensions of the started scripts that are neither Python nor shell code.
@@ -247,6 +249,7 @@ impl<'a> Scan<'a> {
             read_by_libraries: BTreeSet::new(),
             written: BTreeSet::new(),
             tested: BTreeSet::new(),
+            tested_in_home: BTreeSet::new(),
             texts: BTreeSet::new(),
             languages: BTreeSet::new(),
             use_of_name: None,

@@ -39,7 +39,8 @@ impl Scan<'_> {
         let is_part = |text: &str| {
             text.len() > 2 && root.contains(text) && !types::WORKSPACE_PATH.contains(text)
         };
-        let is_test = has(["' in ", "\" in "]) || line.contains(".startswith(");
+        let searches = [".startswith(", "split(", "partition(", "index(", "find("];
+        let is_test = has(["' in ", "\" in "]) || searches.iter().any(|call| line.contains(call));
         if has(["__file__", "cwd("])
             && is_test
             && line.split(['"', '\'']).skip(1).step_by(2).any(is_part)

@@ -230,6 +230,9 @@ impl Scan<'_> {
         let options = command.windows(2).map(|pair| pair.join(" "));
         let texts = (self.files.iter().map(|file| source_of(file).1)).chain(options);
         let mut inputs = Vec::from_iter(texts.flat_map(|text| inputs_in(&home, &text)));
+        let is_outside = |name: &&String| !home.join(name).starts_with(&self.code.root);
+        let tested = self.tested_in_home.iter().filter(is_outside);
+        inputs.extend(tested.filter(|name| !is_setup(name)).cloned());
         inputs.retain(|name| {
             let path = home.join(name);
             path.is_file() || !name.is_empty() && may_hold_inputs(&path, &self.code.root)

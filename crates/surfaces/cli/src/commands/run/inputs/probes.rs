@@ -221,10 +221,17 @@ fn names_of(command: &[String], variables: &[(String, String)]) -> Names {
             names.give(&word[2..], "True");
         }
     }
+    names.share("HOME", vec!["~".to_owned()]);
     for (name, value) in variables {
         names.give(name, value);
     }
     names
+}
+
+/// A test for a directory or a console log only prepares to write it.
+fn is_tested_input(probe: Probe, path: &Path) -> bool {
+    let is_of_model = || is_model(path.to_string_lossy().trim_end_matches(".tar"));
+    path.is_file() && extension(path) != "log" && !(probe == Probe::Optional && is_of_model())
 }
 
 impl Scan<'_> {
@@ -272,9 +279,24 @@ impl Scan<'_> {
         for (probe, template) in probes.into_iter().take(MAX_PROBES) {
             match probe {
                 Probe::Name => self.see_name_of(&template),
+                Probe::Test | Probe::Optional if template.starts_with("~/") => {
+                    self.add_probe_in_home(probe, &template[2..]);
+                }
                 _ => self.add_probe(probe, template.trim_start_matches("./")),
             }
         }
+    }
+
+    fn add_probe_in_home(&mut self, probe: Probe, template: &str) {
+        // A computed first part would match anything in the home.
+        let home = std::env::home_dir().filter(|_| !template.starts_with([COMPUTED, '*']));
+        let Some(home) = home else {
+            return;
+        };
+        let found = paths_matching(&home, &widest(template)).into_iter();
+        let inputs = found.filter(|path| is_tested_input(probe, path));
+        let names = inputs.map(|path| relative(&home, &path));
+        self.tested_in_home.extend(names.take(MAX_FILES));
     }
 
     fn add_probe(&mut self, probe: Probe, template: &str) {
@@ -304,8 +326,13 @@ impl Scan<'_> {
             return;
         };
         let found = found.iter().map(|path| normalized(path));
+        // An absolute path may exist on the node too.
+        let may_be_far =
+            template.starts_with("..") && matches!(probe, Probe::Test | Probe::Optional);
+        let parent = self.code.root.parent();
         let lacking = Vec::from_iter(
             found
+                .filter(|path| may_be_far || parent.is_some_and(|parent| path.starts_with(parent)))
                 .filter(|path| self.is_probed_input(probe, path))
                 .take(MAX_FILES),
         );
@@ -315,13 +342,7 @@ impl Scan<'_> {
     fn is_probed_input(&self, probe: Probe, path: &Path) -> bool {
         let name = relative(&self.code.root, path);
         let is_wanted = match probe {
-            // A test for a directory or a console log only prepares to write it.
-            Probe::Test => path.is_file() && extension(path) != "log",
-            Probe::Optional => {
-                path.is_file()
-                    && extension(path) != "log"
-                    && !is_model(name.trim_end_matches(".tar"))
-            }
+            Probe::Test | Probe::Optional => is_tested_input(probe, path),
             Probe::Listing => path.parent().is_some_and(|parent| {
                 // The other rules name what a directory lacks if the code spells its name.
                 let is_unnamed = || {
@@ -336,14 +357,7 @@ impl Scan<'_> {
             }),
             Probe::Discovery | Probe::Name => true,
         };
-        let is_near = self
-            .code
-            .root
-            .parent()
-            .is_some_and(|parent| path.starts_with(parent))
-            && !name.starts_with("../..");
         is_wanted
-            && is_near
             && !name.contains("__pycache__")
             && !self.is_available(path)
             && !is_in_environment_or_git(path)

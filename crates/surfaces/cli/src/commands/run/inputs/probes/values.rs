@@ -227,6 +227,10 @@ impl Names {
         if let [first, .., last] = split(expression, " else ")[..] {
             return each(vec![split(first, " if ")[0], last]).concat();
         }
+        let alternatives = split(expression, " or ");
+        if alternatives.len() > 1 {
+            return each(alternatives).concat();
+        }
         for (operator, separator) in [("+", ""), ("/", "/")] {
             let parts = split(expression, operator);
             if parts.len() > 1 {
@@ -348,6 +352,7 @@ impl Names {
         let first = call.arguments.first().copied();
         match call.name {
             "getcwd" | "cwd" => Some(vec![".".to_owned()]),
+            "home" if first.is_none() => Some(vec!["~".to_owned()]),
             "Path" if first.is_none() => Some(vec![".".to_owned()]),
             "" | "Path" | "join" | "pjoin" if literal(call.receiver).is_none() => {
                 Some(joined(arguments, "/"))
