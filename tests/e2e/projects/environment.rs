@@ -2,6 +2,7 @@
 
 mod interpreters;
 mod locked;
+mod named;
 mod own_packages;
 mod through_uv;
 mod untidy;

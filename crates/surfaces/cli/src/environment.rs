@@ -33,7 +33,7 @@ use crate::error::Error;
 
 pub(crate) use active::{
     Active, activation_warning, inactive_warning, managed_python, outside_warning,
-    second_python_warning,
+    second_python_warning, uncertain_warning,
 };
 pub(crate) use describe::python_for;
 pub(crate) use imports::{Code, starts_programs, starts_shell};

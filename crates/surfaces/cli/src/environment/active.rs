@@ -3,6 +3,7 @@
 mod builds;
 mod conda_file;
 mod locked;
+mod named;
 mod unchosen;
 mod warnings;
 
@@ -14,6 +15,8 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 
 pub(super) use self::builds::is_other_build;
 pub(crate) use self::locked::managed_python;
+use self::named::named_environments;
+pub(crate) use self::named::uncertain_warning;
 pub(super) use self::unchosen::unchosen_warning;
 pub(crate) use self::warnings::{
     activation_warning, inactive_warning, outside_warning, second_python_warning,
@@ -23,7 +26,6 @@ use super::describe::UNLOCKED_POETRY;
 use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
 use super::local::Local;
-use super::requirements::joined;
 use super::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words, starts_of};
 use super::{EnvironmentOptions, Found, uv_run};
 
@@ -59,7 +61,10 @@ impl Active {
         }
 
         let is_started = code.contains("python") || code.contains(".py");
-        if let Some(path) = named_environment(&code, root, working_directory) {
+        if let Some(path) = named_environments(&code, root, working_directory)
+            .into_iter()
+            .next()
+        {
             return Some(Self {
                 python: root.join(&path).join("bin/python"),
                 is_own: true,
@@ -71,12 +76,7 @@ impl Active {
         if let Some(python) = starts.find_map(|start| uv_run::python_without_lock(root, start)) {
             return Self::of(python, root, true);
         }
-        let directories = std::env::split_paths(&std::env::var_os("PATH")?).collect::<Vec<_>>();
-        let python = directories
-            .iter()
-            .flat_map(|place| ["python3", "python"].map(|name| place.join(name)))
-            .find(|path| path.is_file())?;
-        Self::of(python, root, is_started)
+        Self::of(shells_python()?, root, is_started)
     }
 
     /// The environment that has this interpreter, if any.
@@ -94,45 +94,11 @@ impl Active {
     }
 }
 
-/// The path from the root of an environment in the checkout that shell code names.
-fn named_environment(code: &str, root: &Path, working_directory: &str) -> Option<String> {
-    // As in `[ -z "$VIRTUAL_ENV" ] && source .venv/bin/activate`.
-    let before = code
-        .split("/bin/activate")
-        .next()
-        .filter(|before| before.len() < code.len());
-    let is_tested =
-        |test: &&str| before.is_some_and(|before| before.replace(['{', '"'], "").contains(*test));
-    if std::env::var_os("VIRTUAL_ENV").is_some()
-        && ["-z $VIRTUAL_ENV", "-n $VIRTUAL_ENV"].iter().any(is_tested)
-    {
-        return None;
-    }
-
-    let words = Vec::from_iter(shell_words(code));
-    let starts = starts_of(code, working_directory);
-
-    // A variable may hold the directory alone, as in `VENV=.venv` and `$VENV/bin/python`.
-    let bare = words.iter().filter(|_| code.contains("/bin"));
-    let bare = bare.map(|word| word.trim_start_matches('-').trim_end_matches('}'));
-    let mut written = words.iter().copied().filter_map(before_bin).chain(bare);
-    written.find_map(|written| {
-        let inside = Path::new(written)
-            .strip_prefix(root)
-            .into_iter()
-            .flat_map(Path::to_str);
-        // A script may put a variable for its own directory first.
-        let relative = written
-            .rsplit_once(['$', '}'])
-            .map_or(written, |(_, rest)| {
-                rest.split_once('/').map_or(rest, |(_, rest)| rest)
-            });
-        let relative = starts
-            .iter()
-            .flat_map(|start| joined(start, relative.trim_start_matches(['/', '@'])));
-        let mut paths = inside.map(str::to_owned).chain(relative);
-        paths.find(|path| !path.is_empty() && is_environment(&root.join(path)))
-    })
+/// The first Python on the shell's `PATH`.
+fn shells_python() -> Option<PathBuf> {
+    std::env::split_paths(&std::env::var_os("PATH")?)
+        .flat_map(|place| ["python3", "python"].map(|name| place.join(name)))
+        .find(|path| path.is_file())
 }
 
 fn is_environment(prefix: &Path) -> bool {

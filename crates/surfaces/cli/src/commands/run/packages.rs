@@ -11,6 +11,7 @@ use crate::commands::Session;
 use crate::environment::{
     Active, CapturedEnvironment, Code, EnvironmentOptions, Found, Mode, activation_warning,
     active_python, find, inactive_warning, managed_python, outside_warning, second_python_warning,
+    uncertain_warning,
 };
 use crate::error::Error;
 use crate::output::amounts::plain;
@@ -52,7 +53,11 @@ fn environment_warnings(
             let inactive =
                 || inactive_warning(root, directory, command, active).filter(|_| is_detected);
             let second = || second_python_warning(root, directory, command, active?);
-            (outside_warning(root, directory, command, active).or_else(inactive)).or_else(second)
+            let uncertain = || uncertain_warning(root, directory, command, active?);
+            outside_warning(root, directory, command, active)
+                .or_else(inactive)
+                .or_else(uncertain)
+                .or_else(second)
         });
     Vec::from_iter(
         unused
@@ -78,6 +83,10 @@ pub(super) async fn store_environment(
         return Ok(None);
     }
     let link = active.as_ref().and_then(|active| active.link.clone());
+    let origin = (link
+        .as_ref()
+        .filter(|_| packages.mode != Mode::None && packages.file.is_none()))
+    .map(|link| format!("; your environment is {link}, which the command names"));
     let warnings = environment_warnings(arguments, source, active.as_ref());
     let options = EnvironmentOptions {
         mode: arguments.packages.mode,
@@ -107,9 +116,8 @@ pub(super) async fn store_environment(
     for warning in found.warnings.iter().chain(&warnings) {
         session.terminal.warn(&plain(warning));
     }
-    session
-        .terminal
-        .note(&format!("packages: {}", plain(&found.summary)));
+    let summary = format!("packages: {}{}", found.summary, origin.unwrap_or_default());
+    session.terminal.note(&plain(&summary));
     let mut variables = arguments.options.variables.iter();
     if found.spec.is_some() && variables.any(|(name, _)| name == "PATH") {
         let note = "the environment's programs come before your --env PATH; --env-mode none uses PATH as it is";

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use types::{EnvironmentKind, EnvironmentSpecV1};
 
-use super::named_environment;
+use super::named_environments;
 use crate::environment::declared::{fits, requirements_of};
 use crate::environment::shell::{has_uv, makes_environment, shell_code, shell_words};
 use crate::environment::{Code, EnvironmentOptions, live};
@@ -45,8 +45,8 @@ fn unused_in_checkout(text: &str, root: &Path, options: &EnvironmentOptions) -> 
     let usual = code.start.join(".venv");
     let usual = usual.join("pyvenv.cfg").is_file().then_some(usual);
     if makes_environment(text) {
-        let named = named_environment(text, root, &options.working_directory);
-        return named.map(|path| root.join(path)).or(usual);
+        let named = named_environments(text, root, &options.working_directory);
+        return named.first().map(|path| root.join(path)).or(usual);
     }
 
     let mut scripts = code.command.iter().filter(|word| word.ends_with(".py"));
