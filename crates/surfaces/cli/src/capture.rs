@@ -82,6 +82,16 @@ impl Capture {
         self.paths.iter().map(String::as_str)
     }
 
+    /// The captured paths that git does not track. Outside a checkout, those are all.
+    pub(crate) fn untracked_paths(&self) -> Vec<String> {
+        match self.decoded_tree() {
+            Some(SourceTree::V1 { git: Some(git), .. }) => {
+                Vec::from_iter(git.untracked.into_iter().filter(|path| self.contains(path)))
+            }
+            _ => Vec::from_iter(self.captured_paths().map(str::to_owned)),
+        }
+    }
+
     pub(crate) fn decoded_tree(&self) -> Option<SourceTree> {
         match &self.blobs.last()?.content {
             Content::Memory(bytes) => {

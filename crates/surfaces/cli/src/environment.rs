@@ -93,6 +93,8 @@ pub(crate) struct Library {
     pub(crate) directory: PathBuf,
     /// Its submitted files, if it is outside the checkout.
     pub(crate) packed: std::collections::BTreeSet<PathBuf>,
+    /// Those of them that git does not track, relative to its directory.
+    pub(crate) untracked: Vec<String>,
 }
 
 /// The packages as they are submitted.

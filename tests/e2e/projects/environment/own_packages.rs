@@ -216,3 +216,27 @@ fn an_editable_installation_wins_over_what_the_requirements_name() {
         assert_eq!(is_copy, requirements.starts_with("lab"), "{}", job.said);
     }
 }
+
+#[test]
+fn credentials_in_a_package_beside_the_checkout_get_a_warning() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("venv");
+    let path = environment(&index, &place);
+    let files = [
+        ("train.py", "import tiny"),
+        ("../lab/pyproject.toml", PROJECT),
+        ("../lab/backend.py", BACKEND),
+        ("../lab/src/lab/__init__.py", ""),
+        ("../lab/.env", "HUB_TOKEN=abc123"),
+    ];
+    let root = checkout(&lab, &files);
+    let source = root.join("../lab");
+    install(&place, &["--no-index", "-e", source.to_str().unwrap()]);
+    let said = ran(&node, &root, "python train.py", &[("PATH", &path)]).said;
+    assert!(
+        said.contains("lab/.env is submitted with HUB_TOKEN"),
+        "{said}"
+    );
+}

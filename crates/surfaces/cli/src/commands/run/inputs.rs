@@ -212,6 +212,7 @@ pub(super) fn named_by(
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
     warnings.extend(replaced.into_iter().chain(credential_warnings(code, "")));
+    warnings.extend(credentials::library_credential_warnings(libraries));
     warnings.extend(scan.other_warnings(request));
     let output_directories = std::mem::take(&mut scan.output_directories).needed();
     Named {

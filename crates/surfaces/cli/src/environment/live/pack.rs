@@ -33,6 +33,7 @@ pub(super) fn add_local(
     let mut library = Library {
         directory: directory.into(),
         packed: BTreeSet::new(),
+        untracked: Vec::new(),
     };
     let inside = root.and_then(|root| Path::new(directory).strip_prefix(root).ok()?.to_str()); // It may be outside.
     if let Some((root, path)) = root.zip(inside) {
@@ -43,7 +44,8 @@ pub(super) fn add_local(
 
     let (name, limit) = (&package.name, format!("{} MiB", MAX_PACKAGE_BYTES >> 20));
     let remedy = format!("exclude what it does not need with a .musterignore in {directory}");
-    let selection = match read(directory, package.used) {
+    let mut untracked = BTreeSet::new();
+    let selection = match read(directory, package.used, &mut untracked) {
         Err(Error::FileTooLarge { .. } | Error::TreeTooLarge { .. }) if package.used => None,
         files => within_limit(files?),
     };
@@ -66,7 +68,8 @@ pub(super) fn add_local(
             path: format!("{at}/{path}"),
             content: content_of(blob)?,
         });
-        library.packed.insert(Path::new(directory).join(path));
+        library.packed.insert(Path::new(directory).join(&path));
+        library.untracked.extend(untracked.take(&path));
     }
     spec.files
         .extend(package.is_editable().then(|| types::EnvironmentFile {
@@ -80,7 +83,12 @@ pub(super) fn add_local(
 /// A file, with its path from the directory of the package.
 type File = (String, Blob);
 
-fn read(directory: &str, is_used: bool) -> Result<Vec<File>, Error> {
+/// Adds the paths of the files that git does not track to `untracked`.
+fn read(
+    directory: &str,
+    is_used: bool,
+    untracked: &mut BTreeSet<String>,
+) -> Result<Vec<File>, Error> {
     let limit = if is_used {
         MAX_READ_BYTES
     } else {
@@ -101,6 +109,9 @@ fn read(directory: &str, is_used: bool) -> Result<Vec<File>, Error> {
         "" => String::new(),
         directory => format!("{directory}/"),
     };
+    for path in captured.untracked_paths() {
+        untracked.extend(path.strip_prefix(&start).map(str::to_owned));
+    }
     let own =
         |(path, blob): (String, &Blob)| Some((path.strip_prefix(&start)?.to_owned(), blob.clone()));
     Ok(files_of(&captured).into_iter().filter_map(own).collect())

@@ -1,11 +1,10 @@
 //! Recognizes credentials among variables, and in submitted files.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-
-use types::SourceTree;
+use std::path::Path;
 
 use crate::capture::Capture;
+use crate::environment::Library;
 
 const MAX_FILE_BYTES: u64 = 64 << 10;
 const MAX_WARNINGS: usize = 5;
@@ -143,15 +142,21 @@ fn credentials_in<'a>(path: &str, text: &'a str) -> Vec<&'a str> {
 ///
 /// `prefix` is the path of an included directory, or empty for the code.
 pub(in super::super) fn credential_warnings(code: &Capture, prefix: &str) -> Vec<String> {
-    let Some(SourceTree::V1 { git, .. }) = code.decoded_tree() else {
-        return Vec::new();
-    };
-    let untracked =
-        (git.as_ref()).map(|git| BTreeSet::from_iter(git.untracked.iter().map(String::as_str)));
-    let is_untracked = |path: &&str| untracked.as_ref().is_none_or(|paths| paths.contains(path));
+    warnings_of(&code.root, &code.untracked_paths(), prefix)
+}
+
+/// The same for the packages beside the checkout whose source is submitted.
+pub(super) fn library_credential_warnings(libraries: &[Library]) -> impl Iterator<Item = String> {
+    libraries.iter().flat_map(|library| {
+        let prefix = format!("{}/", library.directory.display());
+        warnings_of(&library.directory, &library.untracked, &prefix)
+    })
+}
+
+fn warnings_of(root: &Path, paths: &[String], prefix: &str) -> Vec<String> {
     let is_suspect = |path: &str| may_hold_credentials(path.rsplit('/').next().unwrap_or(path));
     let (suspects, mut others): (Vec<_>, Vec<_>) =
-        (code.captured_paths().filter(is_untracked)).partition(|path| is_suspect(path));
+        (paths.iter().map(String::as_str)).partition(|path| is_suspect(path));
     others.sort_by_cached_key(|path| path.matches('/').count());
     others.truncate(MAX_OTHER_FILES);
 
@@ -160,7 +165,7 @@ pub(in super::super) fn credential_warnings(code: &Capture, prefix: &str) -> Vec
         _ => ".musterignore",
     };
     let warning_of = |path: &str| {
-        let file = code.root.join(path);
+        let file = root.join(path);
         file.metadata()
             .into_iter()
             .find(|found| found.is_file() && found.len() <= MAX_FILE_BYTES)?;
