@@ -250,6 +250,9 @@ async fn number_of_an_ended_process_is_not_trusted() {
     let mut json: serde_json::Value = serde_json::from_str(&text).unwrap();
     json["content"]["instances"][0]["has_ended"] = false.into();
     json["content"]["instances"][0]["process"]["pid"] = std::process::id().into();
+    // The earlier owner of a reused pid started first. The recorded time will not do: this test
+    // and its child can start within the same 10 ms clock tick.
+    json["content"]["instances"][0]["process"]["start_ticks"] = 0.into();
     fs::write(&state, json.to_string()).unwrap();
     let again = shell(directory.path());
     assert!(!only(&again).await.is_running);
