@@ -57,7 +57,7 @@ pub enum Action {
         /// Tell it that it is in doubt, so that it speaks up.
         in_doubt: bool,
     },
-    /// Let others ask it; each one's word is [`Input::Helper`].
+    /// Let others ask it. Each helper must yield exactly one [`Input::Helper`], even if it times out.
     AskThrough {
         /// Whom.
         node: NodeId,
@@ -75,6 +75,8 @@ pub enum Action {
 struct Watched {
     heard_at: Timestamp,
     stage: Stage,
+    /// The helper of each unanswered request about this member, including requests of earlier probes.
+    pending_helpers: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]
@@ -140,6 +142,7 @@ impl Detector {
             self.members.entry(node).or_insert(Watched {
                 heard_at: now,
                 stage: Stage::Quiet,
+                pending_helpers: Vec::new(),
             });
         }
         self.leads = leads;
@@ -185,16 +188,27 @@ impl Detector {
     }
 
     fn take_help(&mut self, node: &NodeId, helper: NodeId, reached: Option<bool>, now: Timestamp) {
+        let Some(watched) = self.members.get_mut(node) else {
+            return;
+        };
+        let pending = &mut watched.pending_helpers;
+        if let Some(index) = pending.iter().position(|asked| *asked == helper) {
+            pending.swap_remove(index);
+        }
         if reached == Some(true) {
             return self.hear(node, now);
         }
-        let watched = self.members.get_mut(node);
-        let Some(Stage::AskedThrough {
+
+        // The failure may belong to an earlier probe, which the member has since answered.
+        if pending.contains(&helper) {
+            return;
+        }
+        let Stage::AskedThrough {
             until,
             asked,
             answered,
             missed_by,
-        }) = watched.map(|watched| &mut watched.stage)
+        } = &mut watched.stage
         else {
             return;
         };
@@ -228,6 +242,9 @@ impl Detector {
             watched.stage.put_off(late);
             let (stage, action) = self.advance(&node, &watched, patience, now);
             watched.stage = stage;
+            if let Some(Action::AskThrough { helpers, .. }) = &action {
+                watched.pending_helpers.extend_from_slice(helpers);
+            }
             self.members.insert(node, watched);
             actions.extend(action);
         }

@@ -33,6 +33,8 @@ struct World {
     delay: Box<dyn FnMut(&NodeId) -> u64>,
     now: u64,
     suspected: BTreeMap<NodeId, u64>,
+    /// Every suspicion so far, including those that were cleared.
+    history: Vec<(NodeId, u64)>,
     asked: usize,
 }
 
@@ -48,6 +50,7 @@ impl World {
             delay: Box::new(delay),
             now: 0,
             suspected: BTreeMap::new(),
+            history: Vec::new(),
             asked: 0,
         }
     }
@@ -72,7 +75,13 @@ impl World {
             };
             let actions = self.detector.step(Timestamp(self.now), look);
             for answer in due {
-                if let Input::Heard(node) = &answer.input {
+                if let Input::Heard(node)
+                | Input::Helper {
+                    node,
+                    reached: Some(true),
+                    ..
+                } = &answer.input
+                {
                     self.suspected.remove(node);
                 }
                 self.detector.step(Timestamp(self.now), answer.input);
@@ -99,27 +108,25 @@ impl World {
                 within,
             } => {
                 for helper in helpers {
-                    if !self.lives(&helper) {
-                        continue;
+                    let (mut at, mut reached) = (self.now + within.0, None);
+                    if self.lives(&helper) {
+                        let there = (self.delay)(&helper);
+                        let back = (self.delay)(&node);
+                        let half = within.0 / 2;
+                        let answered = self.lives(&node) && back <= half;
+                        at = self.now + there + if answered { back } else { half };
+                        reached = Some(answered);
                     }
-                    let there = (self.delay)(&helper);
-                    let back = (self.delay)(&node);
-                    let half = within.0 / 2;
-                    let reached = self.lives(&node) && back <= half;
-                    let at = self.now + there + if reached { back } else { half };
-                    let input = if reached {
-                        Input::Heard(node.clone())
-                    } else {
-                        Input::Helper {
-                            node: node.clone(),
-                            helper,
-                            reached: Some(false),
-                        }
+                    let input = Input::Helper {
+                        node: node.clone(),
+                        helper,
+                        reached,
                     };
                     self.answers.push(Answer { at, input });
                 }
             }
             Action::Suspect(node) => {
+                self.history.push((node.clone(), self.now));
                 self.suspected.insert(node, self.now);
             }
         }
@@ -141,7 +148,7 @@ fn a_dead_machine_is_suspect_before_its_shortest_lease_is_over() {
     for members in [2, 3, 5, 40] {
         let mut world = World::new(members, |_| 3);
         world.run(10_000, || 0);
-        assert!(world.suspected.is_empty(), "{:?}", world.suspected);
+        assert!(world.history.is_empty(), "{:?}", world.history);
         let died = world.now;
         world.dead.insert(id(1), died);
         world.run(8_000, || 0);
@@ -171,7 +178,7 @@ fn a_member_that_only_others_reach_is_not_suspect() {
     let mut world = World::new(5, |_| 5);
     world.cut.insert(id(1));
     world.run(120_000, || 0);
-    assert!(world.suspected.is_empty(), "{:?}", world.suspected);
+    assert!(world.history.is_empty(), "{:?}", world.history);
 }
 
 #[test]
@@ -182,7 +189,7 @@ fn a_node_that_sleeps_suspects_nobody_for_it() {
         looks += 1;
         if looks % 40 == 0 { 20_000 } else { 0 }
     });
-    assert!(world.suspected.is_empty(), "{:?}", world.suspected);
+    assert!(world.history.is_empty(), "{:?}", world.history);
 }
 
 #[test]
@@ -196,6 +203,36 @@ fn a_slow_node_takes_longer_over_others() {
     assert_eq!(detector.unwell(), 2);
     detector.step(Timestamp(2_100), Input::Heard(id(1)));
     assert!(detector.unwell() < 2, "an answer that comes makes it well");
+}
+
+#[test]
+fn a_helpers_answer_to_an_earlier_probe_does_not_count() {
+    // When n1 becomes suspect, if n2 reports at these times that it did not reach it.
+    let suspected_at = |answers: [u64; 2]| {
+        let mut detector = Detector::new(Timing::lan());
+        detector.watch([id(1), id(2)], true, Timestamp(0));
+        (0..10_000).step_by(100).find(|&ms| {
+            let (now, late) = (Timestamp(ms), DurationMs(0));
+            detector.step(now, Input::Heard(id(2)));
+            // n2 is asked at 1,500 ms, and again at 3,100 ms after this sign of life.
+            if ms == 1_600 {
+                detector.step(now, Input::Heard(id(1)));
+            }
+            if answers.contains(&ms) {
+                let (node, helper, reached) = (id(1), id(2), Some(false));
+                let answer = Input::Helper {
+                    node,
+                    helper,
+                    reached,
+                };
+                detector.step(now, answer);
+            }
+            let actions = detector.step(now, Input::Look { late });
+            actions.contains(&Action::Suspect(id(1)))
+        })
+    };
+    assert_eq!(suspected_at([2_000, 3_700]), Some(4_700));
+    assert_eq!(suspected_at([3_200, 3_700]), Some(4_700));
 }
 
 #[test]
@@ -229,7 +266,7 @@ proptest! {
         let mut sleepy = chance(seed.rotate_left(32) | 1);
         let mut late = move || if sleepy(4) == 0 { sleepy(1_500) } else { 0 };
         world.run(600_000, &mut late);
-        prop_assert!(world.suspected.is_empty(), "{:?}", world.suspected);
+        prop_assert!(world.history.is_empty(), "{:?}", world.history);
         world.dead.insert(id(1), world.now);
         world.run(60_000, &mut late);
         prop_assert!(world.suspected.contains_key(&id(1)));
