@@ -47,7 +47,9 @@ impl OwnOutput {
         if is_heading {
             self.columns.extend(own_columns());
         }
-        let is_stop_reason = line.contains("its rule ") && line.contains(" at step ");
+        let names_rule =
+            line.contains("stopped by its rule ") || line.trim_start().starts_with("its rule ");
+        let is_stop_reason = names_rule && line.contains(" at step ");
         let is_curve_heading =
             line.contains("  attempt ") && line.trim_end_matches('s').ends_with(" point");
         is_heading || is_stop_reason || is_curve_heading
@@ -57,6 +59,12 @@ impl OwnOutput {
 #[cfg(test)]
 mod tests {
     use crate::curves::lines::{Line, LineMetrics};
+
+    #[test]
+    fn a_program_may_use_the_words_of_a_stop_reason() {
+        let line = "epoch 3 loss 0.5, its rule changed at step 7\n";
+        assert!(LineMetrics::points_in(line).any(|point| point.tag == "loss"));
+    }
 
     #[test]
     fn the_output_of_muster_gives_no_points_or_warnings_and_hides_none() {

@@ -7,8 +7,9 @@ use regex::Regex;
 
 use super::rows::{Format, is_object_line};
 use super::{TRAINER_STATE, binary, header, numeric};
+use crate::curves::json;
 use crate::curves::lines::LineMetrics;
-use crate::curves::names::{is_among, is_result, is_split, parts};
+use crate::curves::names::{is_among, is_result, is_setting, is_split, parts};
 use crate::curves::text::compiled;
 use crate::table;
 
@@ -125,11 +126,12 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
         .into_iter()
         .filter(|name| is_result(&name.to_ascii_lowercase()));
     let results = BTreeSet::from_iter(results);
-    let ways: [fn(&str, &str) -> BTreeSet<String>; 4] = [
+    let ways: [fn(&str, &str) -> BTreeSet<String>; 5] = [
         series_in_any_format,
         numeric::series_in,
         series_below_header,
         series_without_header,
+        series_by_checkpoint,
     ];
     let mut found = std::iter::once(results).chain(ways.iter().map(|way| way(path, text)));
     found.find(|names| !names.is_empty()).unwrap_or_default()
@@ -145,6 +147,22 @@ pub fn series_beside_objects(path: &str, text: &str) -> BTreeSet<String> {
         Format::JsonLines => series_in("other.log", &String::from_iter(others)),
         Format::TrainerState | Format::Episodes | Format::Csv { .. } => BTreeSet::new(),
     }
+}
+
+/// The measurements in JSON lines that name several checkpoints, whatever they are called.
+fn series_by_checkpoint(_path: &str, text: &str) -> BTreeSet<String> {
+    static CHECKPOINT: LazyLock<Regex> = LazyLock::new(|| {
+        compiled(r#"(?i-u)(?:snapshot|checkpoint|ckpt|epoch|step|iter)[-_=]?\d+[\w.]*"\s*[,}]"#)
+    });
+    let lines = (text.lines()).filter(|line| is_object_line(line) && CHECKPOINT.is_match(line));
+    let text = String::from_iter(lines);
+    let checkpoints = BTreeSet::from_iter(CHECKPOINT.find_iter(&text).map(|name| name.as_str()));
+    let fractions = FIELD
+        .captures_iter(&text)
+        .filter(|found| checkpoints.len() > 1 && found.get(2).is_some());
+    let names = fractions.map(|found| found[1].to_owned());
+    let is_measurement = |name: &String| !is_setting(name) && !json::names_text(name);
+    repeated(names.filter(is_measurement)).into_iter().collect()
 }
 
 /// The results in a first line that names a counter and has no fraction, as the header of a table in any markup does.
@@ -386,6 +404,24 @@ mod tests {
             ("metrics.csv", "val_acc,lr\n", "0.#,0.1", "val_acc"),
             ("metrics.jsonl", "", r#"{"val_acc": 0.@}"#, "val_acc"),
             ("log.jsonl", "", r#"{"auc": 0.@}"#, "auc"),
+            (
+                "metric-fid50k_full.jsonl",
+                "",
+                r#"{"results": {"fid50k_full": 9.@}, "metric": "fid50k_full", "total_time": 5.@, "snapshot_pkl": "network-snapshot-00020@.pkl"}"#,
+                "fid50k_full",
+            ),
+            (
+                "metric-is50k.jsonl",
+                "",
+                r#"{"results": {"is50k_mean": 9.@}, "gpus": 1, "model": "ckpt_@.pt"}"#,
+                "is50k_mean",
+            ),
+            (
+                "results.jsonl",
+                "",
+                r#"{"auc": 0.@, "model": "ckpt_1.pt", "image": "@.png"}"#,
+                "",
+            ),
             ("metrics.csv", "precision,recall\n", "0.5,0.#", ""),
             ("results.jsonl", "", r#"{"id": "a", "score": 0.@}"#, ""),
             ("gan.csv", "epoch,G,D\n", "#,0.#,0.5", "D G"),

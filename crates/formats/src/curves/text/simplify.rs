@@ -4,6 +4,7 @@ mod counters;
 mod dicts;
 mod lists;
 pub(super) mod numbers;
+mod qualifiers;
 mod splits;
 
 use std::sync::LazyLock;
@@ -18,9 +19,6 @@ static TIME: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T]|\b[iwe]\d{4,8} |^\[?2\d(\d\d)?[01]\d[0-3]\d )?\d\d?:\d\d(:\d\d([.,]\d+)?)?|\b(\d{4}-\d\d-|[a-z]{3})\d\d[_t]\d\d-\d\d-\d\d\b|\b20\d{6}[_t-]\d{6}\b",
     )
 });
-/// `5-shot acc`. A name cannot start with a digit.
-static LEADING_NUMBER: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)(^|[ \t,|])((?:\d+-[a-z]+ )+)([a-z]\w*)( ?[:=]| +\d*\.\d)"));
 /// The level, module, function and line in the prefix of a logger.
 static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -67,16 +65,6 @@ static OF_PERIOD: LazyLock<Regex> = LazyLock::new(|| {
 /// The level of a confidence interval, which is no value of the name before it.
 static INTERVAL: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b9[059] ?% ?(?:ci\b|conf\w*)"));
-/// `recall at 95% specificity`, where the second name is only the operating point.
-static OPERATING_POINT: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b([a-z]\w*)(?: at | ?@ ?)(\d+(?:\.\d+)?) ?% ([a-z]+)( ?[:=])")
-});
-/// `map@iou=0.5:`, `ap at iou 0.75 =` and `map (iou=0.5):`, where the first number is a condition.
-static CONDITION: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)\b([a-z]\w*)(?: at | ?[@(\[] ?)([a-z]+) ?[= ] ?(\d*\.\d+|\d+ ?%)[)\]]?( ?[:=] *[-+]?(?:\.?\d|nan\b))",
-    )
-});
 /// `Accuracy of the network on the 10000 test images:`.
 static PHRASE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b(accuracy|loss|error|cost) (?:of|on) ((?:\w+ ){0,8}?\w+)(?: ?:| is\b:?)")
@@ -274,26 +262,6 @@ fn qualified(found: &Captures<'_>) -> String {
     Vec::from_iter([name].into_iter().chain(parts(&words))).join("_") + sign
 }
 
-/// Joins the words of [`CONDITION`] to the name, unless they are a counter.
-fn with_condition(found: &Captures<'_>) -> String {
-    let (whole, [name, word, limit, value]) = found.extract();
-    let is_measure = is_result(name) || is_among(name, "fpr tpr fnr ppv npv");
-    match !is_measure || COUNTER.is_match(&format!("{word} 1")) {
-        true => whole.to_owned(),
-        false => format!("{name}@{word}{}{value}", limit.trim_end_matches([' ', '%'])),
-    }
-}
-
-/// Moves the words of [`LEADING_NUMBER`] behind the name.
-fn with_numbers_last(found: &Captures<'_>) -> String {
-    let (whole, [before, words, name, after]) = found.extract();
-    let words = words.trim_end().replace('-', "").replace(' ', "_");
-    match is_result(name) {
-        true => format!("{before}{name}_{words}{after}"),
-        false => whole.to_owned(),
-    }
-}
-
 /// A result may have such a unit too.
 fn without_rate(found: &Captures<'_>) -> String {
     let name = found.get(1).map_or("", |name| name.as_str());
@@ -425,12 +393,11 @@ pub(super) fn simplified(line: &str) -> String {
     let line = without_other_numbers(&line);
     let line = RATE.replace_all(&line, without_rate);
     let line = INTERVAL.replace_all(&line, "| interval");
-    let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
-    let line = CONDITION.replace_all(&line, with_condition);
+    let line = qualifiers::with_conditions(&line);
     let line = lists::paired(&line);
     let line = PHRASE.replace_all(&line, with_split_of_phrase);
     let line = COMPLEMENT.replace_all(&line, complement);
-    let line = LEADING_NUMBER.replace_all(&line, with_numbers_last);
+    let line = qualifiers::with_leading_numbers(&line);
     let line = NEGATED.replace_all(&line, "${1}neg_$2");
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");

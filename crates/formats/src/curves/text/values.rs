@@ -417,7 +417,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         [.., kind, "rate"] => is_result(&format!("{kind}_rate")),
         [.., result, last] => {
             is_result(result)
-                && (last.len() <= 3 && !is_among(last, "per vs")
+                && (last.len() <= 3 && !is_among(last, "per vs at")
                     || is_split(last)
                     || is_among(
                         last,

@@ -429,3 +429,21 @@ fn a_split_ends_where_another_group_starts() {
         assert_eq!(read(line), expected, "{line}");
     }
 }
+
+#[test]
+fn a_number_that_qualifies_a_result_is_part_of_its_name() {
+    for (fields, expected) in [
+        ("recall at 90% precision 0.6", "recall@90_precision@2=0.6"),
+        ("TPR at 0.1 FPR 0.6", "tpr@0.1_fpr@2=0.6"),
+        ("sensitivity at 2 FP: 0.6", "sensitivity@2_fp@2=0.6"),
+        ("mAP at IoU 0.5 0.6", "map@iou0.5@2=0.6"),
+        ("acc at 5 meters 0.6", ""),
+        ("95% Hausdorff 9.5", "hausdorff_95@2=9.5"),
+        ("1px error 9.5, 4x PSNR: 2", "error_1px@2=9.5 psnr_4x@2=2"),
+        ("val 5mm accuracy 0.5", "val_accuracy_5mm@2=0.5"),
+        ("95% loss 0.5", "loss@2=0.5"),
+        ("speed: 4x loss 0.5", "loss@2=0.5"),
+    ] {
+        assert_eq!(read(&format!("Epoch 2: {fields}")), expected, "{fields}");
+    }
+}
