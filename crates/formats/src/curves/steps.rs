@@ -135,6 +135,8 @@ pub(super) struct Steps {
     /// The epochs start over within the other counter, so the steps mean nothing.
     pub(super) is_inverted: bool,
     training: Option<evaluations::Training>,
+    /// The epoch of the first line of training that has a step.
+    first_trained: Option<i64>,
     /// The epoch of the latest line of training whose counter has a total.
     epoch_with_total: Option<i64>,
     of_evaluation: Option<Box<Self>>,
@@ -247,7 +249,18 @@ impl Steps {
         epochs_before.saturating_mul(length)
     }
 
-    pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
+    /// The step of a line of training.
+    pub(super) fn of(&mut self, at: Position) -> Option<i64> {
+        if at.step.is_some() && self.first_trained.is_none() {
+            self.first_trained = at.epoch;
+            // An epoch 0 without steps is an evaluation before the training.
+            let is_later = at.epoch > Some(0) && !self.is_resumed && self.preceding.is_empty();
+            self.epochs.base.take_if(|base| *base == 0 && is_later);
+        }
+        self.count(at)
+    }
+
+    fn count(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
         if let Some(step) = step.filter(|_| epoch.is_none() && self.early.len() < MAX_COUNTERS) {
             let counter = self.early.entry(total);
             counter

@@ -35,7 +35,10 @@ impl Steps {
             self.follow_previous_epoch(at);
         }
         let Some((epoch, counter)) = at.epoch.zip(at.step).filter(|_| at.total.is_none()) else {
-            return self.of(at);
+            return match phase {
+                Phase::Training => self.of(at),
+                Phase::Evaluation | Phase::WholeEvaluation => self.count(at),
+            };
         };
         let last = self.training.filter(|last| last.epoch == epoch);
         if phase == Phase::Training {
@@ -65,7 +68,7 @@ impl Steps {
         match last.filter(is_apart) {
             Some(last) if phase == Phase::WholeEvaluation => Some(last.step),
             Some(_) => self.of_evaluation.get_or_insert_default().of(at),
-            None => self.of(at),
+            None => self.count(at),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod counters;
 mod dicts;
+mod groups;
 mod lists;
 pub(super) mod numbers;
 mod qualifiers;
@@ -380,6 +381,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = PER_UNIT.replace_all(&line, "${1}_per_$2");
     let line = SAMPLE.replace_all(&line, "|");
     let line = RUN_NAME.replace_all(&line, without_split);
+    let line = groups::with_plain_labels(&line);
     let line = BEST_AFTER_COUNTER.replace(&line, "$1 $2");
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
     let line = BEST_EPOCH.replace(&line, "$1 |");

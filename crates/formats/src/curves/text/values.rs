@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use self::splits::{Run, Written, qualified, split_after, with_splits};
+use self::splits::{Label, Run, Written, qualified, split_after, with_splits};
 use super::placeholders::{self, ABSENT};
 use super::{NOISE, best, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
@@ -46,7 +46,7 @@ static FIELD_OR_END: LazyLock<Regex> =
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in|per) \d| (?:h|min|days?|steps|classes) \d*\.\d| - \d*\.\d+(?:[ ,;|]|$)|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in|per) \d| (?:h|min|days?|steps|classes|grams?|way|shot) \d*\.\d| - \d*\.\d+(?:[ ,;|]|$)|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
     )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
@@ -87,7 +87,7 @@ fn all_values_in(
 ) -> Reported {
     let (mut written, mut reported, mut split) = (Vec::new(), Reported::default(), None);
     let (mut end, mut result_end, mut count) = (0, 0, 0);
-    let (mut is_best, mut run) = (false, Run::None);
+    let (mut label, mut run) = (None, Run::None);
     for found in VALUE.captures_iter(line) {
         let whole = found.get(0).expect("a match has group 0");
         let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
@@ -99,14 +99,11 @@ fn all_values_in(
             // Training is what a plain name means.
             split = (!word.starts_with("train")).then_some((word, true));
         }
-        if best::starts_group(before) && !written.is_empty() {
-            (is_best, split) = (true, None);
-        } else if before.contains(['|', ')', ';']) {
-            is_best = false;
-        }
+        label = Label::after(label, before).filter(|_| !written.is_empty());
+        split.take_if(|_| best::starts_group(before) && !written.is_empty());
         let words = found.name("name").map_or("", |name| name.as_str());
-        let (label, words) = after_field(words, before);
-        let labels = telling_words(before).chain(label);
+        let (setting, words) = after_field(words, before);
+        let labels = telling_words(before).chain(setting);
         (reported.words).extend(labels.filter(|_| written.is_empty()).map(str::to_owned));
         let words = own_words(words, &line[result_end..whole.start()]);
         let words = without_unit(words, line)
@@ -116,7 +113,9 @@ fn all_values_in(
         let is_label =
             written.is_empty() && may_describe(line, &reported.words, words, has_counter);
         // The split in `eval time 1s` may be that of this field alone, so it only tells the kind of line.
-        let is_of_other = |_: &mut &str| is_label && has_counter && measures_work(words);
+        let is_of_other = |split: &mut &str| {
+            is_label && (has_counter || split.starts_with("train")) && measures_work(words)
+        };
         (reported.words).extend(own_split.take_if(is_of_other).map(str::to_owned));
         let group = || split_after(split?, (before, words), &written);
         run = run.after(before, words, own_split.is_some() && !written.is_empty());
@@ -146,7 +145,7 @@ fn all_values_in(
                 value,
                 split,
                 run,
-                is_best,
+                label,
             });
         }
     }

@@ -438,6 +438,7 @@ fn a_number_that_qualifies_a_result_is_part_of_its_name() {
         ("sensitivity at 2 FP: 0.6", "sensitivity@2_fp@2=0.6"),
         ("mAP at IoU 0.5 0.6", "map@iou0.5@2=0.6"),
         ("acc at 5 meters 0.6", ""),
+        ("BLEU 4 gram 21.5", ""),
         ("95% Hausdorff 9.5", "hausdorff_95@2=9.5"),
         ("1px error 9.5, 4x PSNR: 2", "error_1px@2=9.5 psnr_4x@2=2"),
         ("val 5mm accuracy 0.5", "val_accuracy_5mm@2=0.5"),
@@ -446,4 +447,29 @@ fn a_number_that_qualifies_a_result_is_part_of_its_name() {
     ] {
         assert_eq!(read(&format!("Epoch 2: {fields}")), expected, "{fields}");
     }
+}
+
+#[test]
+fn the_label_of_a_group_is_part_of_its_names() {
+    for (rest, expected) in [
+        ("(previous: val acc 0.9)", "previous_val_acc@2=0.9"),
+        ("| EMA (decay 0.99): val acc 0.9", "ema_val_acc@2=0.9"),
+        ("(teacher: epoch 200 acc 0.9)", "teacher_acc@2=0.9"),
+        (
+            "| robust: val acc 0.9, test acc 0.8 | val auc 0.7",
+            "robust_val_acc@2=0.9 robust_test_acc@2=0.8 val_auc@2=0.7",
+        ),
+        (
+            ", teacher: val acc 0.9, test acc 0.8",
+            "teacher_val_acc@2=0.9 test_acc@2=0.8",
+        ),
+        ("| metrics: val acc 0.9", "val_acc@2=0.9"),
+        ("| new best: val acc 0.9", "val_acc@2=0.9"),
+        ("| eval: val acc 0.9", "val_acc@2=0.9"),
+    ] {
+        let points = read(&format!("Epoch 2: loss 0.5 {rest}"));
+        assert_eq!(points, format!("loss@2=0.5 {expected}"), "{rest}");
+    }
+    let line = "Total training time: 0.1min, best loss: 0.3";
+    assert_eq!(read(line), "best_loss@0=0.3");
 }

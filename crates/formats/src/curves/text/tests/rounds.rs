@@ -472,3 +472,27 @@ fn a_count_of_updates_after_an_epochs_results_is_their_step() {
         assert!(points.contains(expected), "{points}");
     }
 }
+
+#[test]
+fn an_epoch_0_without_steps_of_training_adds_none() {
+    let training =
+        "Epoch [1/2], Step [100/200], Loss: 0.5\nEpoch [2/2], Step [100/200], Loss: 0.25";
+    for (first, expected) in [
+        ("Epoch 0 val_loss: 3.5", "loss@100=0.5 loss@300=0.25"),
+        (
+            "Epoch 0 (before training): test accuracy 10.1%",
+            "loss@100=0.5 loss@300=0.25",
+        ),
+        (
+            "Epoch 0 [10/50] val_loss: 3.5",
+            "loss@100=0.5 loss@300=0.25",
+        ),
+        (
+            "Epoch [0/2], Step [100/200], Loss: 0.7",
+            "loss@300=0.5 loss@500=0.25",
+        ),
+    ] {
+        let points = read(&format!("{first}\n{training}"));
+        assert!(points.ends_with(expected), "{first}: {points}");
+    }
+}

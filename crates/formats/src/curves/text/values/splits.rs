@@ -1,6 +1,6 @@
 //! Which results of a line a split describes.
 
-use super::{OF_OPTIMIZER, PROSE, is_noise};
+use super::{OF_OPTIMIZER, PROSE, best, is_noise, telling_words};
 use crate::curves::names::{is_among, is_result, is_split, parts};
 
 /// Less common names for a part of the data.
@@ -9,6 +9,8 @@ const OTHER_DATA: &str = "tr trn trainset va vld valset te tst testset devset cv
 /// Before a split, these do not describe the results after its first.
 const OF_ONE_RESULT: &str =
     "avg average mean total overall current cur best new final last min max running epoch done";
+/// As labels, these say nothing about the results after them.
+const GENERIC: &str = "metric metrics result results score scores stats summary performance phase split mode stage set";
 /// After a split, these describe the further results too, unlike the name of a loss.
 const VARIANTS: &str = "adv adversarial robust clean pgd fgsm ood ema swa teacher student";
 
@@ -19,8 +21,49 @@ pub(super) struct Written<'a> {
     /// The last split that the line named before it, and whether that stands for all results after it.
     pub(super) split: Option<(&'a str, bool)>,
     pub(super) run: Run,
-    /// It is in a group such as `best so far: …`.
-    pub(super) is_best: bool,
+    pub(super) label: Option<Label<'a>>,
+}
+
+/// The word before a later group of results, as in `| teacher: …` and `best so far: …`.
+#[derive(Clone, Copy)]
+pub(super) struct Label<'a> {
+    word: &'a str,
+    /// Where only commas separate the groups, it may be of the first result alone.
+    goes_on: bool,
+}
+
+impl<'a> Label<'a> {
+    /// The label of the field that follows the text `before`.
+    pub(super) fn after(previous: Option<Self>, before: &'a str) -> Option<Self> {
+        if best::starts_group(before) {
+            let (word, goes_on) = ("best", true);
+            return Some(Self { word, goes_on });
+        }
+        let Some(start) = before.trim_end().strip_suffix(':') else {
+            return previous.filter(|label| label.goes_on && !before.contains(['|', ')', ';']));
+        };
+        let is_telling = |word: &&str| {
+            start.ends_with(word) && !is_among(word, OF_ONE_RESULT) && !is_among(word, GENERIC)
+        };
+        let word = telling_words(start).last().filter(is_telling);
+        let goes_on = before.contains(['|', ';', '(']);
+        match word {
+            Some(word) if !is_split(word) => Some(Self { word, goes_on }),
+            // As in `best: val: acc 0.5, test: acc 0.4`.
+            _ => previous.filter(|label| label.word == "best" && !before.contains(['|', ')', ';'])),
+        }
+    }
+
+    fn prefixed(self, name: String) -> String {
+        // Without a split in its name, a result has taken the label for one.
+        let is_missing = !name.contains(self.word)
+            && (self.word == "best" || parts(&name).any(is_split))
+            && !OF_OPTIMIZER.contains(&&*name);
+        match is_missing {
+            true => format!("{}_{name}", self.word),
+            false => name,
+        }
+    }
 }
 
 /// Results that directly follow one whose split is not the line's first, as `auc` does in `loss 1 | val acc 2 auc 3`.
@@ -84,13 +127,10 @@ pub(super) fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     let named = written.iter().enumerate();
     Vec::from_iter(named.map(|(at, one)| {
         let name = name(at, one).unwrap_or_else(|| one.name.clone());
-        let is_marked = one.is_best && !name.contains("best") && !OF_OPTIMIZER.contains(&&*name);
         (
-            if is_marked {
-                format!("best_{name}")
-            } else {
-                name
-            },
+            one.label
+                .into_iter()
+                .fold(name, |name, label| label.prefixed(name)),
             one.value,
         )
     }))
