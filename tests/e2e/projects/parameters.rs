@@ -250,6 +250,26 @@ fn each_change_of_a_parameter_that_the_command_lacks_gets_a_warning() {
 }
 
 #[test]
+fn a_script_that_overrides_its_arguments_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (script, arguments, is_named) in [
+        ("echo \"$@\" --seed 0", "--seed 4", true),
+        ("echo \"${@}\" \\\n  seed=0", "seed=4", true),
+        ("echo --seed 0 \"$@\"", "--seed 4", false),
+        ("echo \"$@\" --lr 0; echo --seed 0", "--seed 4", false),
+    ] {
+        let root = checkout(&lab, &[("run.sh", script)]);
+        let said = ran(&node, &root, &format!("bash run.sh {arguments}"), &[]).said;
+        assert_eq!(
+            said.contains("seed after its"),
+            is_named,
+            "{script}: {said}"
+        );
+    }
+}
+
+#[test]
 fn a_script_that_never_reads_its_arguments_is_named() {
     let lab = Lab::new();
     let node = lab.one();

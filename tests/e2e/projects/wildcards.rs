@@ -184,3 +184,26 @@ fn a_pattern_with_computed_parts_names_its_ignored_matches() {
     let said = ran(&node, &root, "--env FILES=gru_*.pt true t.py", &[]).said;
     assert!(said.contains(model), "{said}");
 }
+
+#[test]
+fn a_listing_outside_the_checkout_names_no_ignored_file_inside() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_named) in [
+        ("glob.glob(os.path.join('..', 'shared', '*'))", false),
+        ("(Path('..') / 'shared').iterdir()", false),
+        ("os.listdir('/usr/share')", false),
+        ("os.listdir('../shared') + os.listdir(where())", true),
+        ("os.listdir(os.path.join('..', where()))", true),
+    ] {
+        let files = [
+            (".gitignore", "local.yaml"),
+            ("t.py", code),
+            ("conf/base.yaml", ""),
+            ("conf/local.yaml", ""),
+            ("../shared/a.csv", ""),
+        ];
+        let said = ran(&node, &checkout(&lab, &files), "true t.py", &[]).said;
+        assert_eq!(said.contains("local.yaml"), is_named, "{code}: {said}");
+    }
+}

@@ -26,7 +26,9 @@ use super::describe::UNLOCKED_POETRY;
 use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
 use super::local::Local;
-use super::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words, starts_of};
+use super::shell::{
+    before_bin, has_uv, makes_environment, prefers_existing, shell_code, shell_words, starts_of,
+};
 use super::{EnvironmentOptions, Found, uv_run};
 
 /// The list of the active environment's packages, beside the project's own.
@@ -55,16 +57,16 @@ impl Active {
             let mut places = shell_words(&code).filter_map(before_bin);
             places.any(|place| !["", "/usr"].contains(&place))
         };
-        let uses_new = makes_environment(&code) && (runs_uv || names_environment());
+        let named = named_environments(&code, root, working_directory);
+        let uses_new = makes_environment(&code)
+            && (runs_uv || names_environment())
+            && (named.is_empty() || !prefers_existing(&code));
         if uses_new || uv_run::starts(command) || runs_uv && is_locked() {
             return None;
         }
 
         let is_started = code.contains("python") || code.contains(".py");
-        if let Some(path) = named_environments(&code, root, working_directory)
-            .into_iter()
-            .next()
-        {
+        if let Some(path) = named.into_iter().next() {
             return Some(Self {
                 python: root.join(&path).join("bin/python"),
                 is_own: true,

@@ -25,6 +25,16 @@ pub(super) fn makes_environment(code: &str) -> bool {
         || code.contains("virtualenv ")
 }
 
+/// Whether it tests for the environment that it would make, and installs nothing. It then relies on an existing one.
+pub(super) fn prefers_existing(code: &str) -> bool {
+    let words = Vec::from_iter(shell_words(code));
+    let is_test = |[option, path]: &[&str; 2]| {
+        *option == "-d" && code.contains(&format!("venv {path}"))
+            || ["-e", "-f", "-x"].contains(option) && before_bin(path).is_some()
+    };
+    words.array_windows().any(is_test) && !code.contains("install") && !has_uv(code, "sync")
+}
+
 pub(super) fn shell_words(code: &str) -> impl Iterator<Item = &str> {
     let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
     words.filter(|word| !word.is_empty())
@@ -54,7 +64,7 @@ pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
     });
     let texts = scripts.map(|name| match script(&start.join(name)) {
         text if name.ends_with(".py") => started_interpreters(&text),
-        text => text,
+        text => Vec::from_iter(text.lines().map(without_comment)).join("\n"),
     });
     let interpreter = command.first().map(|program| shebang(&start.join(program)));
     let text = Vec::from_iter(
@@ -70,6 +80,14 @@ pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
             .filter(|line| !line.trim_start().starts_with('#')),
     )
     .join("\n")
+}
+
+fn without_comment(line: &str) -> &str {
+    // An open quote leaves the text before it without words.
+    let mut starts = line.match_indices(" #").map(|(at, _)| &line[..at]);
+    starts
+        .find(|code| shlex::split(code).is_some())
+        .unwrap_or(line)
 }
 
 /// Empty for anything but a small text file.

@@ -72,7 +72,8 @@ fn is_certain(code: &str, link: &str) -> bool {
     let code = without_messages(code);
     let mut open_blocks = 0_usize;
     for line in code.lines() {
-        let before = line.split_once(name).map(|(before, _)| before);
+        let mut starts = line.match_indices(name).map(|(at, _)| &line[..at]);
+        let before = starts.find(|before| !before.ends_with(char::is_alphanumeric));
         for word in shell_words(before.unwrap_or(line)) {
             match word {
                 "if" | "case" | "while" | "until" | "{" => open_blocks += 1,
@@ -81,8 +82,8 @@ fn is_certain(code: &str, link: &str) -> bool {
             }
         }
         if let Some(before) = before {
-            let follows_test =
-                before.contains("&&") && !shell_words(before).any(|word| word == "cd");
+            let mut conditions = before.rsplit("&&").skip(1);
+            let follows_test = conditions.any(|part| !shell_words(part).any(|word| word == "cd"));
             let is_guarded = follows_test || before.contains("||") || before.contains(":-");
             return open_blocks == 0 && !is_guarded && !before.trim_start().starts_with('(');
         }

@@ -290,7 +290,8 @@ impl Scan<'_> {
 
     /// Notes the files that a module selects by name from a listing of the start directory.
     pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
-        self.has_listing |= reads_directory(text);
+        self.has_listing |= (text.lines())
+            .any(|line| reads_directory(line) && !self.lists_only_outside_checkout(line));
         let text = ["Path()", "Path('.')", "Path.cwd()", "Path(__file__).parent"]
             .iter()
             .fold(text.replace('"', "'"), |text, here| {

@@ -235,6 +235,22 @@ fn is_tested_input(probe: Probe, path: &Path) -> bool {
 }
 
 impl Scan<'_> {
+    /// Whether a line has listings, and states for each a directory that neither lies in the checkout nor contains it.
+    pub(super) fn lists_only_outside_checkout(&self, line: &str) -> bool {
+        let is_outside = |pattern: String| {
+            let fixed = pattern.split([COMPUTED, '*', '?', '[']).next();
+            let directory = fixed.and_then(|fixed| fixed.rsplit_once('/'));
+            let path = normalized(&self.start.join(directory.unwrap_or_default().0));
+            !path.starts_with(&self.code.root) && !self.code.root.starts_with(&path)
+        };
+        let statements = statements(line);
+        let calls = statements.iter().flat_map(|one| calls(&one.text));
+        let probes = calls.filter_map(|call| probe_of(&call, &[], &Names::default()));
+        let listings = probes.filter(|(probe, _)| *probe == Probe::Listing);
+        let mut patterns = listings.flat_map(|(_, patterns)| patterns).peekable();
+        patterns.peek().is_some() && patterns.all(is_outside)
+    }
+
     pub(super) fn add_probed_paths(&mut self, command: &[String], variables: &[(String, String)]) {
         let is_own = |file: &&PathBuf| {
             self.is_available(file)

@@ -1,4 +1,4 @@
-//! Finds a shell script that is given arguments and never reads them, so that its recorded parameters have no effect.
+//! Finds a shell script that is given arguments and ignores or overrides them, so that its recorded parameters have no effect.
 
 use std::path::Path;
 
@@ -31,6 +31,27 @@ fn may_read_arguments(script: &str) -> bool {
     })
 }
 
+/// The first name in `arguments` that the script sets again after passing them on, as in `train.py "$@" --seed 0`.
+fn overridden<'a>(script: &str, arguments: &'a [String]) -> Option<&'a str> {
+    fn name_of(word: &str) -> Option<&str> {
+        let name = word.split_once('=').map(|(name, _)| name);
+        name.or(word.starts_with("--").then_some(word))
+            .filter(|name| name.contains(char::is_alphabetic))
+    }
+    let script = script.replace("\\\n", " ");
+    let lines = script
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let rests = lines.filter_map(|line| line.split_once("$@").or(line.split_once("${@")));
+    let words = rests.flat_map(|(_, rest)| {
+        let own = rest.split(['|', ';', '&', '#']).next();
+        own.unwrap_or_default().split_whitespace()
+    });
+    let later = Vec::from_iter(words.filter_map(name_of));
+    let mut given = arguments.iter().filter_map(|word| name_of(word));
+    given.find(|name| later.contains(name))
+}
+
 impl Scan<'_> {
     pub(super) fn unread_arguments_warning(&self, command: &[String]) -> Option<String> {
         let is_shell = |word: &str| {
@@ -39,16 +60,21 @@ impl Scan<'_> {
                 .is_some_and(|name| SHELLS.iter().any(|shell| name == *shell))
         };
         let has_shell = is_shell(command.first()?);
-        let [script, _, ..] = &command[usize::from(has_shell)..] else {
+        let [script, arguments @ ..] = &command[usize::from(has_shell)..] else {
             return None;
         };
         let path = normalized(&self.start.join(script));
-        if !self.files.contains(&path) {
+        if arguments.is_empty() || !self.files.contains(&path) {
             return None;
         }
         let (_, text) = source_of(&path);
         let interpreter = text.lines().next()?.strip_prefix("#!").unwrap_or_default();
         let is_of_shell = has_shell || interpreter.split_whitespace().any(is_shell);
+        if let Some(name) = overridden(&text, arguments).filter(|_| is_of_shell) {
+            return Some(format!(
+                "{script} sets {name} after its arguments, so the recorded value may be unused, also in a clone; put \"$@\" last"
+            ));
+        }
         (is_of_shell && !may_read_arguments(&text)).then(|| {
             format!("{script} never reads its arguments, so they and their recorded parameters have no effect; pass them on with \"$@\"")
         })
