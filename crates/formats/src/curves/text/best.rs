@@ -103,6 +103,10 @@ mod tests {
             ("| best so far: epoch 2, acc 0.8", "best_acc@4=0.8"),
             ("(best epoch 2, test acc 0.8)", "best_test_acc@4=0.8"),
             ("| best at step 20: acc 0.8", "best_acc@4=0.8"),
+            (
+                "best val acc 0.8 at epoch 2 with test acc 0.7",
+                "best_val_acc@4=0.8 best_test_acc@4=0.7",
+            ),
             ("| best epoch 2 | acc 0.8", "acc@4=0.8"),
             (
                 "Best (val acc 0.8, test acc 0.7)",

@@ -16,6 +16,10 @@ static WITH_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
 static WITH_REMARK: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\.\d+%?\s*[|;,] *[a-z]+) \((?u:[^():])*\)(: +(?:train|val|test|eval|dev))")
 });
+/// `best val acc 0.8 at epoch 2 with test acc`.
+static WITH_BEST: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(\bbest [\w :=]{1,20}\d\.\d+%?(?: at \w+ \d+)?),? with (train|val|test|dev)")
+});
 
 pub(super) fn with_plain_labels(line: &str) -> String {
     let without_counter = |found: &Captures<'_>| {
@@ -29,5 +33,6 @@ pub(super) fn with_plain_labels(line: &str) -> String {
         }
     };
     let line = WITH_COUNTER.replace_all(line, without_counter);
+    let line = WITH_BEST.replace(&line, "$1 | best: $2");
     WITH_REMARK.replace_all(&line, "$1$2").into_owned()
 }

@@ -22,7 +22,7 @@ static LEADING_MEASURE: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// `recall at 95% specificity` and `tpr at 0.1 fpr`, where the second name is only the operating point.
 static OPERATING_POINT: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b([a-z]\w*)( at | ?@ ?)(\d+(?:\.\d+)?)( ?%|) ([a-z]+)( ?[:=]| +\d*\.\d)")
+    compiled(r"(?-u)\b([a-z]\w*)( at | ?@ ?)(\d+(?:\.\d+)?)( ?%|) ([a-z]+)\b( ?[:=]|)")
 });
 /// `map@iou=0.5:`, `ap at iou 0.75 =` and `map (iou=0.5):`, where the first number is a condition.
 static CONDITION: LazyLock<Regex> = LazyLock::new(|| {
@@ -44,11 +44,14 @@ pub(super) fn with_leading_numbers(line: &str) -> String {
 }
 
 fn with_operating_point(found: &Captures<'_>) -> String {
-    let (whole, [name, link, level, percent, rate, value]) = found.extract();
+    let (whole, [name, link, level, percent, rate, sign]) = found.extract();
     // A count after `@` is a cut-off.
-    let is_level = link == " at " || level.contains('.');
-    match !percent.is_empty() || is_level && is_among(rate, RATES) && !name.ends_with("loss") {
-        true => format!("{name}@{level}_{rate}{value}"),
+    let is_level = link == " at " || level.contains('.') || !percent.is_empty();
+    let is_rate = is_among(rate, RATES)
+        && (is_result(name) || is_among(name, RATES))
+        && !name.ends_with("loss");
+    match is_level && is_rate || !percent.is_empty() && !sign.is_empty() {
+        true => format!("{name}@{level}_{rate}{sign}"),
         false => whole.to_owned(),
     }
 }

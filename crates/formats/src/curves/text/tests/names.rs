@@ -434,6 +434,8 @@ fn a_split_ends_where_another_group_starts() {
 fn a_number_that_qualifies_a_result_is_part_of_its_name() {
     for (fields, expected) in [
         ("recall at 90% precision 0.6", "recall@90_precision@2=0.6"),
+        ("recall at 9% precision is 0.6", "recall@9_precision@2=0.6"),
+        ("TPR at 1% FPR 61", "tpr@1_fpr@2=61"),
         ("TPR at 0.1 FPR 0.6", "tpr@0.1_fpr@2=0.6"),
         ("sensitivity at 2 FP: 0.6", "sensitivity@2_fp@2=0.6"),
         ("mAP at IoU 0.5 0.6", "map@iou0.5@2=0.6"),
