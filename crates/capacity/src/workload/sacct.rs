@@ -244,9 +244,15 @@ fn tres(row: &Row<'_>) -> Option<String> {
     let gpus = gres
         .filter(|one| one.starts_with("gpu"))
         .map(|one| one.rsplit(':').next().and_then(count).unwrap_or(1));
+    // `--gres` asks for GPUs on each node, whereas the allocation counts them over all.
+    let factor = if row.text(15).is_empty() {
+        count(nodes)?
+    } else {
+        1
+    };
+    let gpus = gpus.sum::<u64>().checked_mul(factor)?;
     Some(format!(
-        "cpu={cpus},node={nodes},mem={memory}M,gres/gpu={}",
-        gpus.sum::<u64>()
+        "cpu={cpus},node={nodes},mem={memory}M,gres/gpu={gpus}"
     ))
 }
 
@@ -374,6 +380,8 @@ mod tests {
             (&job.kind.needs, job.duration),
             (&known.kind.needs, known.duration)
         );
+        let requested = older.replace("AllocGRES", "ReqGRES").replace(":4|", ":2|");
+        assert_eq!(read(&requested).unwrap().0[0].kind.needs, known.kind.needs);
         let (_, warnings) = read(&older.replace("AllocGRES", "Other")).unwrap();
         assert!(warnings[0].contains("no job asks for a GPU"));
     }

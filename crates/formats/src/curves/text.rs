@@ -181,6 +181,7 @@ impl TextCurves {
             .warnings()
             .chain(self.steps.trailing_warning(self.epoch))
             .chain(self.bars.warning(self.epoch))
+            .chain(self.bars.unfinished_warning())
             .chain(self.order.warning())
             .chain(self.order.periodic_warning())
             .chain(self.order.lag_warning())
@@ -241,7 +242,8 @@ impl TextCurves {
             Part::Doubtful(text) if may_have_result(text.as_bytes()) => {
                 self.unread.see(text, &[], false)
             }
-            Part::Doubtful(_) | Part::Nothing => {}
+            Part::Doubtful(_) => {}
+            Part::Nothing => self.see_unfinished_bar(line),
         }
         Vec::new()
     }

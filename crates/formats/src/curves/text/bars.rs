@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::position::take_counters;
-use super::{TextCurves, calls_best, normalized, simplified};
+use super::{TextCurves, calls_best, normalized, position_in, simplified};
 use crate::curves::names::{is_evaluation, parts};
 use crate::curves::steps::Position;
 use crate::events::Scalar;
@@ -27,6 +27,8 @@ pub(super) struct Bars {
     preceding: Option<(i64, Vec<Option<i64>>)>,
     /// The epoch of the last such bar.
     last_epoch: Option<i64>,
+    /// The epoch and total of the first bar that has not finished, although that of an earlier epoch did.
+    unfinished: Option<(i64, i64)>,
 }
 
 pub(super) fn is_finished(own: Position) -> bool {
@@ -61,6 +63,13 @@ impl Bars {
         ))
     }
 
+    pub(super) fn unfinished_warning(&self) -> Option<String> {
+        let (epoch, _) = self.unfinished?;
+        Some(format!(
+            "the progress bar of epoch {epoch} ended early, so its values give no point; print them in a line of their own"
+        ))
+    }
+
     /// Whether it is a bar like an earlier one of this epoch. Keras prints an evaluation as it prints an epoch.
     pub(super) fn is_second(
         &mut self,
@@ -71,6 +80,8 @@ impl Bars {
         if !is_finished(own) || epoch.is_none() && self.preceding.is_none() {
             return false;
         }
+        self.unfinished
+            .take_if(|bar| Some(*bar) == epoch.zip(own.total));
         if self.summaries.0 != epoch {
             self.summaries = (epoch, BTreeMap::new());
         }
@@ -90,6 +101,31 @@ impl TextCurves {
     /// The last progress bar was not finished after all, or its epoch starts again.
     pub(in crate::curves) fn forget_summaries(&mut self) {
         self.bars.summaries.1.clear();
+    }
+
+    /// Follows the epoch of a bar that stays unfinished, as one does after `break`.
+    pub(super) fn see_unfinished_bar(&mut self, line: &str) {
+        let (Some(current), Some((start, rest))) = (self.epoch, line.split_once("%|")) else {
+            return;
+        };
+        let description = start.trim_end_matches(char::is_numeric);
+        let epoch = position_in(description)
+            .epoch
+            .unwrap_or(current)
+            .max(current);
+        if epoch > current {
+            self.epoch = Some(epoch);
+            self.headings.set(None);
+        }
+        let count = rest
+            .split(['|', '['])
+            .nth(1)
+            .and_then(|count| count.split_once('/'));
+        let total = count.and_then(|(_, total)| total.trim().parse().ok()); // It may be scaled, as in `1.2k`.
+        let (last, totals) = &self.bars.summaries;
+        if *last < Some(epoch) && totals.values().any(|known| *known == total) {
+            self.bars.unfinished = self.bars.unfinished.or(Some(epoch).zip(total));
+        }
     }
 
     /// The points that still wait, at the end of the output.
@@ -164,6 +200,29 @@ mod tests {
             let points =
                 epochs.map(|at| format!("loss@{at}=0.5 after_epoch/loss@{at}=2 acc@{at}=3"));
             assert_eq!(read(&log.concat()), points.join(" "));
+        }
+    }
+
+    #[test]
+    fn a_bar_that_ends_early_starts_its_epoch_and_gets_a_warning() {
+        let cut = " 22%|# | 2/9 [00:01<00:03, 2.0it/s, loss=0.4]";
+        for (start, end) in [
+            ("Epoch N: ", ""),
+            ("Epoch N/2\nTrain: ", ""),
+            ("Epoch N: ", TRAIN),
+        ] {
+            let [first, second] = ["1", "2"].map(|epoch| start.replace('N', epoch));
+            let rest = if end.is_empty() { "" } else { &second };
+            let log = format!("{first}{TRAIN}\nval acc 3\n{second}{cut}\n{rest}{end}\nval acc 4");
+            assert!(read(&log).ends_with("val_acc@2=4"), "{}", read(&log));
+            let mut curves = TextCurves::new(false);
+            log.lines().for_each(|line| drop(curves.read(line)));
+            let warnings = String::from_iter(curves.warnings());
+            assert_eq!(
+                warnings.contains("of epoch 2 ended"),
+                end.is_empty(),
+                "{log}"
+            );
         }
     }
 

@@ -53,6 +53,9 @@ static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
 static REST_OF_NAME: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^((?:[ -][a-z]+| \d+)*[ -][a-z]+) ?[:=] *[-+]?\d"));
 
+static CURRENT_RATE: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\bcurrent (learning rate|lr)\b"));
+
 /// What a line reports.
 #[derive(Default)]
 pub(super) struct Reported {
@@ -69,11 +72,15 @@ pub(super) fn values_in(
     has_only_metrics: bool,
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
-    let line = &placeholders::filled(line);
+    let plain = CURRENT_RATE.replace(line, "$1");
+    let is_current = plain != line;
+    let line = &placeholders::filled(&plain);
     let mut reported = all_values_in(line, has_counter, has_only_metrics, has_curve);
     (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
     let is_of_optimizer = |(name, _): &(String, f64)| OF_OPTIMIZER.contains(&name.as_str());
-    if !has_counter && !has_epoch || reported.values.iter().all(is_of_optimizer) {
+    // Alone, a learning rate may be a setting of the next training or epoch.
+    let is_alone = reported.values.iter().all(is_of_optimizer) && (has_counter || !is_current);
+    if !has_counter && !has_epoch || is_alone {
         reported.values.retain(|value| !is_of_optimizer(value));
     }
     reported

@@ -85,6 +85,7 @@ impl Best {
 
 /// Whether a name is that of a result on other data than those of training.
 fn is_held_out(name: &str) -> bool {
+    let name = name.to_ascii_lowercase().replace("value", "");
     ["val", "test", "dev"]
         .iter()
         .any(|split| name.contains(split))
@@ -211,15 +212,14 @@ impl Sources {
         ))
     }
 
-    /// Names the results of overwritten lines that have no curve, or one of no more points than were `lost`. Any other source may have them under other names.
+    /// Names the results of overwritten lines that have no curve, or one of no more points than were `lost`. Any other source may have them under other names of the same split.
     pub(super) fn overwritten_warning(&self, (names, lost): (&[String], usize)) -> Option<String> {
         let has_no_curve = |name: &&str| {
             let last_word = name.rsplit(['_', '/']).next().unwrap_or_default();
             let mut curves = self.by_name.iter().filter(|(_, best)| best.count > 1);
             !curves.any(|(other, best)| {
-                let is_same =
-                    other.contains(last_word) && (is_held_out(other) || !is_held_out(name));
-                is_same && best.count > lost || best.source != Source::Text
+                let is_same = other.contains(last_word) && best.count > lost;
+                is_held_out(other) == is_held_out(name) && (is_same || best.source != Source::Text)
             })
         };
         let names =
@@ -357,14 +357,20 @@ mod tests {
     }
 
     #[test]
-    fn the_loss_of_training_does_not_stand_for_that_of_a_validation_bar() {
-        for (curve, is_warned) in [("loss", true), ("valid/loss", false)] {
+    fn a_curve_does_not_stand_for_the_bar_of_another_split() {
+        for (bar, curve, source, is_warned) in [
+            ("val_loss", "loss", Source::Text, true),
+            ("val_loss", "valid/loss", Source::Text, false),
+            ("loss", "val_loss", Source::Text, true),
+            ("loss", "val_loss", Source::Table, true),
+            ("loss", "train/ce", Source::Table, false),
+        ] {
             let mut sources = Sources::new(true);
             for value in [0.5, 0.4] {
-                sources.admits(curve, Source::Text, 0, f64::to_bits(value));
+                sources.admits(curve, source, 0, f64::to_bits(value));
             }
-            let warning = sources.overwritten_warning((&["val_loss".to_owned()], 0));
-            assert_eq!(warning.is_some(), is_warned, "{curve}");
+            let warning = sources.overwritten_warning((&[bar.to_owned()], 0));
+            assert_eq!(warning.is_some(), is_warned, "{bar} {curve}");
         }
     }
 

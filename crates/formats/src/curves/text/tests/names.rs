@@ -475,3 +475,17 @@ fn the_label_of_a_group_is_part_of_its_names() {
     let line = "Total training time: 0.1min, best loss: 0.3";
     assert_eq!(read(line), "best_loss@0=0.3");
 }
+
+#[test]
+fn a_learning_rate_on_its_own_line_counts_if_it_is_called_current() {
+    for (line, expected) in [
+        ("Current learning rate: 0.25", " learning_rate@2=0.25"),
+        ("2027-01-05 10:00:01: current lr = 0.25", " lr@2=0.25"),
+        ("lr = 0.25", ""),
+        ("Updating learning rate to 0.25", ""),
+        ("Namespace(lr=0.25)", ""),
+    ] {
+        let points = read(&format!("{line}\nEpoch 2 loss 0.5\n{line}"));
+        assert_eq!(points, format!("loss@2=0.5{expected}"));
+    }
+}
