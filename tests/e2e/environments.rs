@@ -597,7 +597,7 @@ fn an_environment_of_conda_is_made_by_the_conda_of_the_machine_and_else_the_end_
 }
 
 /// A channel of conda in a directory, with a program `solver` of these versions and builds, such as `1.0-a`.
-const CHANNEL: &str = r##"
+pub(crate) const CHANNEL: &str = r##"
 import hashlib, io, json, pathlib, sys, tarfile
 channel, versions = pathlib.Path(sys.argv[1]), sys.argv[2:]
 packages = {}

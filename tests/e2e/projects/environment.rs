@@ -1,5 +1,6 @@
 //! The active environment, beside the project's own list of packages.
 
+mod conda;
 mod interpreters;
 mod locked;
 mod named;

@@ -156,16 +156,15 @@ impl Found {
 
     /// The active environment, if it is the fallback of a conda file.
     pub(crate) fn without_conda(&self) -> Option<Self> {
-        let spec = self
-            .spec
-            .as_ref()
-            .filter(|spec| spec.kind == EnvironmentKind::Conda)?;
-        let file = spec
-            .files
-            .iter()
-            .find(|file| file.path == EnvironmentSpec::FALLBACK)?;
-        let EnvironmentSpec::V1(own) =
-            codec::decode(&file.content, codec::MAX_MESSAGE_BYTES).ok()?; // `or_else` encoded it.
+        let is_of_conda = |spec: &EnvironmentSpecV1| spec.kind == EnvironmentKind::Conda;
+        let fallback = |spec: &EnvironmentSpecV1| {
+            let file = (spec.files.iter()).find(|file| file.path == EnvironmentSpec::FALLBACK)?;
+            let EnvironmentSpec::V1(next) =
+                codec::decode(&file.content, codec::MAX_MESSAGE_BYTES).ok()?; // `or_else` encoded it.
+            Some(next)
+        };
+        let first = self.spec.clone().filter(is_of_conda);
+        let own = std::iter::successors(first, fallback).find(|spec| !is_of_conda(spec))?;
         let name = self.summary.split([',', ';']).next()?;
         Some(Self {
             summary: format!(

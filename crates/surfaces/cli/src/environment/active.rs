@@ -2,6 +2,7 @@
 
 mod builds;
 mod conda_file;
+mod conda_pins;
 mod locked;
 mod named;
 mod unchosen;
@@ -147,7 +148,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     };
     keep_editable(spec, &live, root);
     if spec.kind == EnvironmentKind::Conda {
-        return conda_file::choose(declared, own, &live);
+        return conda_file::choose(declared, own, (active, &live));
     }
     locked::add_installed(&mut declared, &live, root);
     choose(declared, own, (active, &live), (root, &needs))

@@ -92,6 +92,15 @@ impl Installed {
         self.direct.is_none() && self.place.is_none()
     }
 
+    /// Whether it is from an index, and not one of conda's.
+    pub(super) fn is_from_pip(&self) -> bool {
+        let installer = self
+            .info
+            .as_ref()
+            .map(|info| std::fs::read(info.join("INSTALLER")));
+        self.is_from_index() && matches!(installer, Some(Ok(name)) if !name.starts_with(b"conda"))
+    }
+
     /// The directory on this machine that it was installed from.
     pub(super) fn directory(&self) -> Option<String> {
         match way(self) {

@@ -1,12 +1,16 @@
 //! Chooses between an `environment.yml` that needs conda, and the active environment.
 
+use types::EnvironmentFile;
+
 use super::super::conda::{self, CondaFile};
 use super::super::declared::{fits, split_requirement};
+use super::super::detect::below;
 use super::super::live::Live;
-use super::{Found, has_python};
+use super::conda_pins::Pins;
+use super::{Active, Found, has_python};
 
 /// Conda's names for packages that an index has under another.
-const ALIASES: [(&str, &str); 4] = [
+pub(super) const ALIASES: [(&str, &str); 4] = [
     ("pytorch", "torch"),
     ("matplotlib-base", "matplotlib"),
     ("pytables", "tables"),
@@ -14,7 +18,7 @@ const ALIASES: [(&str, &str); 4] = [
 ];
 
 /// The name and the versions of each dependency. An option such as `-e .` has no name.
-fn requirements(file: &CondaFile) -> Vec<(String, String)> {
+pub(super) fn requirements(file: &CondaFile) -> Vec<(String, String)> {
     let of_conda = file.packages.iter().map(|item| conda::as_requirement(item));
     let lines = of_conda.chain(file.pip.iter().cloned());
     Vec::from_iter(lines.map(|line| {
@@ -27,8 +31,13 @@ fn requirements(file: &CondaFile) -> Vec<(String, String)> {
     }))
 }
 
-/// A virtual environment with all that the file asks for wins. One of conda does not, since the index has other builds of its packages.
-pub(super) fn choose(mut declared: Found, mut own: Found, live: &Live) -> Found {
+/// A virtual environment with all that the file asks for wins. One of conda adds its versions to the file instead,
+/// since the index has other builds of its packages.
+pub(super) fn choose(
+    mut declared: Found,
+    mut own: Found,
+    (active, live): (&Active, &Live),
+) -> Found {
     let listed = declared
         .spec
         .as_ref()
@@ -53,6 +62,14 @@ pub(super) fn choose(mut declared: Found, mut own: Found, live: &Live) -> Found 
         return own.or_else(declared);
     }
 
+    let pins =
+        (live.conda && has_python(live, &file.python)).then(|| Pins::of(active, live, &file));
+    if let Some(text) = pins.flatten().and_then(|pins| pins.added_to(&text)) {
+        let mut pinned = with_file(declared.clone(), &path, text);
+        pinned.warnings.extend(own.warnings.clone());
+        return pinned.or_else(declared).or_else(own);
+    }
+
     let imported = live
         .packages
         .iter()
@@ -72,4 +89,17 @@ pub(super) fn choose(mut declared: Found, mut own: Found, live: &Live) -> Found 
     }));
     declared.warnings.extend(own.warnings.clone());
     declared.or_else(own)
+}
+
+/// Installs `text` in place of the file at `path`. It lies beside that, so that its relative paths hold.
+fn with_file(mut found: Found, path: &str, text: String) -> Found {
+    let directory = path.rsplit_once('/').unwrap_or_default().0;
+    let path = below(directory, "muster-active.yml");
+    if let Some(spec) = &mut found.spec {
+        spec.requirements = vec![path.clone()];
+        let content = text.into();
+        spec.files.push(EnvironmentFile { path, content });
+    }
+    found.summary += ", in the versions of your environment";
+    found
 }
