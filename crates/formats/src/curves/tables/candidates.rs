@@ -404,24 +404,6 @@ mod tests {
             ("metrics.csv", "val_acc,lr\n", "0.#,0.1", "val_acc"),
             ("metrics.jsonl", "", r#"{"val_acc": 0.@}"#, "val_acc"),
             ("log.jsonl", "", r#"{"auc": 0.@}"#, "auc"),
-            (
-                "metric-fid50k_full.jsonl",
-                "",
-                r#"{"results": {"fid50k_full": 9.@}, "metric": "fid50k_full", "total_time": 5.@, "snapshot_pkl": "network-snapshot-00020@.pkl"}"#,
-                "fid50k_full",
-            ),
-            (
-                "metric-is50k.jsonl",
-                "",
-                r#"{"results": {"is50k_mean": 9.@}, "gpus": 1, "model": "ckpt_@.pt"}"#,
-                "is50k_mean",
-            ),
-            (
-                "results.jsonl",
-                "",
-                r#"{"auc": 0.@, "model": "ckpt_1.pt", "image": "@.png"}"#,
-                "",
-            ),
             ("metrics.csv", "precision,recall\n", "0.5,0.#", ""),
             ("results.jsonl", "", r#"{"id": "a", "score": 0.@}"#, ""),
             ("gan.csv", "epoch,G,D\n", "#,0.#,0.5", "D G"),
@@ -441,6 +423,29 @@ mod tests {
             let text = header.to_owned() + &rows.concat();
             assert!(may_hold_curves(path), "{path}");
             assert_eq!(listed(series_in(path, &text)), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn objects_of_several_checkpoints_name_their_series() {
+        for (row, expected) in [
+            (
+                r#"{"results": {"fid50k_full": 9.@}, "total_time": 5.@, "snapshot_pkl": "network-snapshot-00020@.pkl"}"#,
+                "fid50k_full",
+            ),
+            (
+                r#"{"is50k_mean": 9.@, "gpus": 1, "model": "ckpt_@.pt"}"#,
+                "is50k_mean",
+            ),
+            (
+                r#"{"auc": 0.@, "model": "ckpt_1.pt", "image": "@.png"}"#,
+                "",
+            ),
+        ] {
+            let text = ["1", "2"]
+                .map(|number| row.replace('@', number) + "\n")
+                .concat();
+            assert_eq!(listed(series_in("metric.jsonl", &text)), expected, "{row}");
         }
     }
 

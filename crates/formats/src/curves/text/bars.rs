@@ -29,6 +29,8 @@ pub(super) struct Bars {
     last_epoch: Option<i64>,
     /// The epoch and total of the first bar that has not finished, although that of an earlier epoch did.
     unfinished: Option<(i64, i64)>,
+    /// For each total, the last epoch in which such a bar has finished.
+    finished: BTreeMap<i64, i64>,
 }
 
 pub(super) fn is_finished(own: Position) -> bool {
@@ -82,6 +84,10 @@ impl Bars {
         }
         self.unfinished
             .take_if(|bar| Some(*bar) == epoch.zip(own.total));
+        if self.finished.len() == MAX_KINDS {
+            self.finished.clear();
+        }
+        self.finished.extend(own.total.zip(epoch));
         if self.summaries.0 != epoch {
             self.summaries = (epoch, BTreeMap::new());
         }
@@ -122,8 +128,8 @@ impl TextCurves {
             .nth(1)
             .and_then(|count| count.split_once('/'));
         let total = count.and_then(|(_, total)| total.trim().parse().ok()); // It may be scaled, as in `1.2k`.
-        let (last, totals) = &self.bars.summaries;
-        if *last < Some(epoch) && totals.values().any(|known| *known == total) {
+        let last = total.and_then(|total| self.bars.finished.get(&total));
+        if last.is_some_and(|last| *last < epoch) {
             self.bars.unfinished = self.bars.unfinished.or(Some(epoch).zip(total));
         }
     }
@@ -186,6 +192,7 @@ impl TextCurves {
 
 #[cfg(test)]
 mod tests {
+    use crate::curves::lines::LineMetrics;
     use crate::curves::text::TextCurves;
     use crate::curves::text::tests::read;
 
@@ -215,9 +222,9 @@ mod tests {
             let rest = if end.is_empty() { "" } else { &second };
             let log = format!("{first}{TRAIN}\nval acc 3\n{second}{cut}\n{rest}{end}\nval acc 4");
             assert!(read(&log).ends_with("val_acc@2=4"), "{}", read(&log));
-            let mut curves = TextCurves::new(false);
-            log.lines().for_each(|line| drop(curves.read(line)));
-            let warnings = String::from_iter(curves.warnings());
+            let mut metrics = LineMetrics::default();
+            metrics.read_text(&log);
+            let warnings = metrics.disorder().concat();
             assert_eq!(
                 warnings.contains("of epoch 2 ended"),
                 end.is_empty(),
