@@ -21,10 +21,7 @@ const FILES: &[(&str, &str)] = &[
     ("enter.sh", "cd sub; . .venv/bin/activate; python t.py"),
     ("advice.sh", "echo run uv sync first >&2; python t.py"),
     ("inside.sh", "cd sub && uv run t.py"),
-    (
-        "create.sh",
-        "[ -d old ] || python3 -m venv old; old/bin/python t.py",
-    ),
+    ("create.sh", "python3 -m venv old; old/bin/python t.py"),
     (
         "sub/launch.py",
         "import subprocess\nsubprocess.run(['uv', 'run', 't.py'])",
