@@ -5,10 +5,12 @@
 //! 0      0.52        0.41        00:01
 //! ```
 
+mod cells;
 mod layout;
 
 use std::collections::HashSet;
 
+use self::cells::{Alignment, cells, is_remark, with_joined_units};
 use self::layout::Layout;
 use super::names::{is_among, is_result, is_split, parts};
 use super::steps::Position;
@@ -40,6 +42,9 @@ pub(super) struct Columns {
     /// The lower-case names of the last header.
     names: Vec<String>,
     layout: Layout,
+    alignment: Alignment,
+    /// The columns that have had a number.
+    numeric: HashSet<usize>,
     /// How many cells of the last row were fractions.
     fractions: usize,
     /// The count of the last row, and its distance from the one before.
@@ -74,11 +79,15 @@ impl Columns {
     pub(super) fn read(&mut self, line: &str) -> Row {
         let is_candidate = line.len() <= MAX_LINE_BYTES && !line.contains("%|");
         let header = is_candidate.then(|| Layout::of_header(line)).flatten();
+        if let Some((layout, names)) = &header {
+            self.alignment = Alignment::of(&layout.plain(line), names.len());
+        }
         let line = &*self.layout.plain(line);
         let row = match header {
             Some((layout, names)) => {
                 if names != self.names {
                     self.printed.clear();
+                    self.numeric.clear();
                 }
                 (self.layout, self.names, self.last) = (layout, names, None);
                 Row::Part
@@ -142,10 +151,42 @@ impl Columns {
         follows_header && has_value && !has_result
     }
 
-    fn row_of(&mut self, line: &str) -> Row {
+    fn cells_of<'a>(&self, line: &'a str) -> Vec<&'a str> {
+        if let Some(cells) = self.alignment.cells(line) {
+            return cells;
+        }
         // A star marks the best row.
         let start =
             line.trim_start_matches(|letter| " *".contains(letter) || BORDERS.contains(&letter));
+        // DeepXDE prints each value as a list.
+        let cells = cells(start).into_iter();
+        let mut cells = Vec::from_iter(cells.map(|cell| cell.trim_matches(['[', ']'])));
+        let width = self.names.len();
+        // A remark such as `saved` or `*` may follow the last column.
+        let has_digit = |cell: &&str| cell.contains(|letter: char| letter.is_ascii_digit());
+        if cells.len() > width && !cells[width..].iter().any(has_digit) {
+            cells.truncate(width);
+        }
+        if start.matches(['|', '│', '┃']).count() == width {
+            cells.resize(width, "");
+        }
+        // In place of a number, it shows that the row lacks a cell.
+        if !start.contains(BORDERS) && cells.len() == width {
+            let mut places = 1..width;
+            let first = places.find(|at| is_remark(cells[*at]) && self.is_numeric(*at));
+            cells.truncate(first.unwrap_or(width));
+        }
+        cells
+    }
+
+    fn is_numeric(&self, column: usize) -> bool {
+        let name = &self.names[column];
+        self.numeric.contains(&column)
+            || is_result(name)
+            || parts(name).any(|part| is_among(part, "lr time dur duration elapsed"))
+    }
+
+    fn row_of(&mut self, line: &str) -> Row {
         // The rows of scikit-learn's report are classes.
         if line.contains("f1-score") {
             self.names.clear();
@@ -157,17 +198,8 @@ impl Columns {
             return Row::Part;
         }
 
-        // DeepXDE prints each value as a list.
-        let mut cells = Vec::from_iter(
-            cells(start)
-                .into_iter()
-                .map(|cell| cell.trim_matches(['[', ']'])),
-        );
-        // A remark such as `saved` or `*` may follow the last column.
-        let is_remark = |cell: &&str| !cell.contains(|letter: char| letter.is_ascii_digit());
-        if cells.len() > self.names.len() && cells[self.names.len()..].iter().all(is_remark) {
-            cells.truncate(self.names.len());
-        }
+        let line = with_joined_units(line);
+        let cells = self.cells_of(&line);
         let fractions = cells.iter().filter(|cell| cell.contains('.')).count();
         // A name shows an ordinary line, such as `3 loss 0.5`.
         let has_name = cells.iter().any(|cell| is_result(&cell.to_lowercase()));
@@ -188,14 +220,18 @@ impl Columns {
                 Row::Other
             };
         };
-        let is_numeric = cells
-            .get(1)
+        let is_numeric = (cells.iter().skip(1))
+            .find(|cell| !cell.is_empty())
             .is_some_and(|cell| cell.trim_end_matches(',').parse::<f64>().is_ok());
         // After fractions, a row of whole numbers is rather that of a confusion matrix.
         let is_alike = !self.follows_other_header && (fractions > 0 || self.fractions == 0);
         match self.values_of(&cells) {
             Some(row) if self.is_adjacent || self.is_next(first) && is_alike => {
                 self.fractions = fractions;
+                let is_number = |at: &usize| cells[*at].parse::<f64>().is_ok();
+                if cells.len() == self.names.len() {
+                    self.numeric.extend((0..cells.len()).filter(is_number));
+                }
                 let before = self.last.map_or(0, |(last, _)| last);
                 self.last = Some((first, first.saturating_sub(before)));
                 let is_new = self.printed.len() == MAX_ROWS || self.printed.insert(cells.join(" "));
@@ -261,16 +297,6 @@ fn count(cell: &str) -> Option<u32> {
         .parse()
         .into_iter()
         .next()
-}
-
-fn cells(line: &str) -> Vec<&str> {
-    match line.contains(BORDERS) {
-        true => {
-            let inner = line.trim_matches(|letter| letter == ' ' || BORDERS.contains(&letter));
-            Vec::from_iter(inner.split(BORDERS).map(str::trim))
-        }
-        false => Vec::from_iter(line.split_whitespace()),
-    }
 }
 
 /// The names in a lower-case line that has a counter, a result and no number.

@@ -363,6 +363,7 @@ pub(super) fn simplified(line: &str) -> String {
         without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line)).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = line.replace(" sec(s)", " sec |");
+    let line = line.replace("top 1-", "top1-").replace("top 5-", "top5-");
     let line = OF_PREVIOUS.replace_all(&line, "|");
     let line = LEADING_SPLIT.replace(&line, "$1[$2]");
     let line = TRAINING_LOGGER.replace_all(&line, "|");

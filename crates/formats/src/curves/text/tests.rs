@@ -8,6 +8,7 @@ mod phrasings;
 mod prefixes;
 mod rounds;
 mod tables;
+mod units;
 
 use super::*;
 

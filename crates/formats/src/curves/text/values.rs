@@ -288,9 +288,13 @@ fn own_words<'a>(words: &'a str, gap: &str) -> &'a str {
         .split_once(") ")
         .filter(|(label, _)| !label.contains('('));
     let words = closed.map_or(words, |(_, rest)| rest);
-    // `min` and `s` are units after a number that is no result, and otherwise part of the name.
-    let rest = words.strip_prefix("min ").or(words.strip_prefix("s "));
-    (rest.filter(|_| ends_with_digit(gap.trim_end()))).unwrap_or(words)
+    // These are units after a number that is no result, and otherwise part of the name.
+    const UNITS: &str = "s second min mins minute minutes h hr hrs hour hours kb mb gb mib gib \
+        epochs iterations episodes updates tokens images frames games";
+    let unit = words.split_once(' ').filter(|(first, _)| {
+        is_among(first.trim_suffix('.'), UNITS) && ends_with_digit(gap.trim_end())
+    });
+    unit.map_or(words, |(_, rest)| rest)
 }
 
 /// The words after a number without the first, if that is a known unit, or also follows the last number of the line.
@@ -300,7 +304,8 @@ fn without_unit<'a>(words: &'a str, line: &str) -> Option<&'a str> {
     let (first, rest) = words.split_once(' ')?;
     let start = line.trim_end().strip_suffix(first);
     let ends_line = start.is_some_and(|start| ends_with_digit(start.trim_end()));
-    (is_among(first, UNITS) || ends_line && !is_split(first) && !is_result(first)).then_some(rest)
+    (is_among(first.trim_suffix('.'), UNITS) || ends_line && !is_split(first) && !is_result(first))
+        .then_some(rest)
 }
 
 fn ends_with_digit(text: &str) -> bool {

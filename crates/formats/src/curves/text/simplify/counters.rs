@@ -95,6 +95,10 @@ static STOPPED: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// `train 3, loss: 0.5` and `test 3, loss: 0.5`.
+static AFTER_SPLIT: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)^(train|val|valid|validation|test) (\d+), (loss ?:)"));
+
 /// A string as R prints it.
 static OF_R: LazyLock<Regex> = LazyLock::new(|| compiled(r#"^\[1\] "(.*)"$"#));
 
@@ -123,6 +127,7 @@ pub(super) fn plain(line: &str) -> String {
     let line = PLURALS.replace(&line, "epoch $1 global step $2");
     let line = UPDATES.replace(&line, "${1}global_step$2");
     let line = EPISODES.replace(&line, "episodes${1}epoch");
+    let line = AFTER_SPLIT.replace(&line, "epoch $2 $1 $3");
     let line = RANK.replace(&line, "$1");
     let line = FRACTION.replace_all(&line, "$1 [$2$3]");
     let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");

@@ -72,3 +72,37 @@ fn tabs_may_separate_a_counter_from_its_number() {
     let text = "step:\t100\tloss: 0.5\nstep\t200\tloss\t0.25";
     assert_eq!(read(text), "loss@100=0.5 loss@200=0.25");
 }
+
+#[test]
+fn a_blank_cell_leaves_the_others_in_their_columns() {
+    for text in [
+        "epoch  loss  val_loss  acc   time\n1      0.5             0.75  12.4 s",
+        "epoch  loss  val_loss  acc\n1      0.5             0.75 *",
+        "epoch  loss  val loss  acc\n1      0.5             0.75 saved ckpt3",
+        "epoch  time    loss  acc   val_loss\n1      12.4 s  0.5   0.75          ",
+        "  epoch    loss    val_loss    acc\n-------  ------  ----------  -----\n      1     0.5               0.75",
+        "INFO:root:epoch  loss  val_loss  acc\nINFO:root:1      0.5             0.75",
+        "| epoch | loss | acc | val_loss |\n| 1 | 0.5 | 0.75 |  |",
+        "epoch  time  loss  acc\n1 12.4 s 0.5 0.75",
+        "epoch  loss  acc\n1            0.5   0.75",
+    ] {
+        assert_eq!(read(text), "loss@1=0.5 acc@1=0.75", "{text}");
+    }
+}
+
+#[test]
+fn a_remark_does_not_fill_a_row_that_lacks_a_cell() {
+    for text in [
+        "epoch loss val_loss acc\n1 0.5 0.75 *",
+        "epoch loss val_loss acc\n1 0.5 0.75 saved",
+        "epoch loss val_loss acc time\n1 0.5 0.75 2.4 s",
+        "epoch loss val_loss acc time\n1 0.5 0.75 2.4 saved",
+        "epoch loss val_loss acc time\n1 0.5 0.75 2.4 ckpt3",
+        "epoch loss val_loss lr\n1 0.5 0.01 <-",
+        "epoch  loss  val_loss  acc\n1      0.5   0.75",
+    ] {
+        let mut curves = TextCurves::new(false);
+        let points = text.lines().flat_map(|line| curves.read(line)).count();
+        assert_eq!((points, curves.unread.warnings.len()), (0, 1), "{text}");
+    }
+}
