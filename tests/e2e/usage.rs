@@ -113,6 +113,7 @@ for worker in range(4):
         break
 time.sleep(1000)";
     let id = node.submit(&["--", "python3", "-c", script]);
+    node.wait_state(&id, &["running"]);
     let sample = wait_until(PATIENCE, "a sample has all workers", || {
         let view: SamplesView = node.ask(&["usage", &id]);
         view.points.into_iter().find(|sample| sample.processes >= 5)

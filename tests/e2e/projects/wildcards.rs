@@ -190,10 +190,10 @@ fn a_listing_outside_the_checkout_names_no_ignored_file_inside() {
     let lab = Lab::new();
     let node = lab.one();
     for (code, is_named) in [
-        ("glob.glob(os.path.join('..', 'shared', '*'))", false),
-        ("(Path('..') / 'shared').iterdir()", false),
+        ("glob.glob(os.path.join('..', 'corpus', '*'))", false),
+        ("(Path('..') / 'corpus').iterdir()", false),
         ("os.listdir('/usr/share')", false),
-        ("os.listdir('../shared') + os.listdir(where())", true),
+        ("os.listdir('../corpus') + os.listdir(where())", true),
         ("os.listdir(os.path.join('..', where()))", true),
     ] {
         let files = [
@@ -201,7 +201,7 @@ fn a_listing_outside_the_checkout_names_no_ignored_file_inside() {
             ("t.py", code),
             ("conf/base.yaml", ""),
             ("conf/local.yaml", ""),
-            ("../shared/a.csv", ""),
+            ("../corpus/a.csv", ""),
         ];
         let said = ran(&node, &checkout(&lab, &files), "true t.py", &[]).said;
         assert_eq!(said.contains("local.yaml"), is_named, "{code}: {said}");
