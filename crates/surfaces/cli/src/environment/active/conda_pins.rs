@@ -16,24 +16,41 @@ pub(super) struct Pins {
 }
 
 /// The name and version of each package that conda has installed, by its name on an index.
-fn conda_packages(active: &Active) -> Option<BTreeMap<String, (String, String)>> {
+/// `None` if the code needs a package of conda that no record accounts for.
+fn conda_packages(active: &Active, live: &Live) -> Option<BTreeMap<String, (String, String)>> {
     let prefix = active.python.ancestors().nth(2)?;
     let records = prefix.join("conda-meta").read_dir().ok()?; // The caller warns of the versions instead.
-    let packages = records.flatten().filter_map(|record| {
-        let record = record.file_name().into_string().ok()?; // It is no record.
-        let mut parts = record.strip_suffix(".json")?.rsplitn(3, '-').skip(1);
+    let records = Vec::from_iter(records.flatten().filter_map(|record| {
+        let file = record.file_name().into_string().ok()?; // It is no record.
+        let mut parts = file.strip_suffix(".json")?.rsplitn(3, '-').skip(1);
         let (version, name) = (parts.next()?, parts.next()?);
-        let alias = ALIASES.iter().find(|(own, _)| *own == name);
-        let key = alias.map_or_else(|| normalized(name), |(_, other)| (*other).to_owned());
-        Some((key, (name.to_owned(), version.to_owned())))
-    });
-    Some(packages.collect())
+        Some((record.path(), (name.to_owned(), version.to_owned())))
+    }));
+    let mut packages = BTreeMap::from_iter(records.iter().map(|(_, package)| {
+        let alias = ALIASES.iter().find(|(own, _)| *own == package.0);
+        let key = alias.map_or_else(|| normalized(&package.0), |(_, other)| (*other).to_owned());
+        (key, package.clone())
+    }));
+    for package in &live.packages {
+        let is_of_conda = package.used && package.is_from_index() && !package.is_from_pip();
+        if !is_of_conda || packages.contains_key(&package.name) {
+            continue;
+        }
+        // A record lists its files, such as `site-packages/msgpack-1.1.0.dist-info/METADATA` for `msgpack-python`.
+        let start = format!("/site-packages/{}-{}", package.name, package.version);
+        let plain = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
+        let (_, owner) = records.iter().find(|(path, _)| {
+            formats::text::read(path).is_ok_and(|text| plain(&text).contains(&plain(&start)))
+        })?;
+        packages.insert(package.name.clone(), owner.clone());
+    }
+    Some(packages)
 }
 
 impl Pins {
     /// For Python, what the file names, and what the code needs. `None` if the file rules out one of those versions.
     pub(super) fn of(active: &Active, live: &Live, file: &CondaFile) -> Option<Self> {
-        let (mut records, wanted) = (conda_packages(active)?, requirements(file));
+        let (mut records, wanted) = (conda_packages(active, live)?, requirements(file));
         let is_named = |name: &str| wanted.iter().any(|(own, _)| own == name);
         let is_used = |name: &str| (live.packages.iter()).any(|one| one.used && one.name == name);
         let is_allowed = |name: &str, version: &str| {
@@ -54,6 +71,8 @@ impl Pins {
                 pins.of_conda.push(format!("{name}=={version}"));
             }
         }
+        pins.of_conda.sort();
+        pins.of_conda.dedup();
         Some(pins)
     }
 
