@@ -77,7 +77,8 @@ pub(crate) fn second_python_warning(
         return None;
     }
 
-    let code = shell_code(&root.join(working_directory), command);
+    // The Python that only creates the environment does not matter.
+    let code = shell_code(&root.join(working_directory), command).replace(" -m venv ", "-m-venv ");
     let mut is_activated = false;
     let starts_other = shell_words(&code).any(|word| {
         if word.ends_with("/bin/activate") || word.ends_with("/bin") || word == "deactivate" {
