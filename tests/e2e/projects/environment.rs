@@ -239,10 +239,7 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
         (". .venv/bin/activate; python show.py; deactivate", false),
         (". .venv/bin/activate; deactivate; python3 show.py", true),
         (".venv/bin/python show.py; python3 show.py", true),
-        (
-            "[ -d .venv ] || python3 -m venv .venv; .venv/bin/python show.py",
-            false,
-        ),
+        ("[ -x .venv/bin/python ] || python3 -m venv .venv", false),
     ] {
         std::fs::write(root.join("two.sh"), script).unwrap();
         let said = ran(&node, &root, "bash two.sh", &[]).said;

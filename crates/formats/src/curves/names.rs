@@ -61,7 +61,9 @@ pub(super) fn is_result(name: &str) -> bool {
     .any(|rate| name.ends_with(rate));
     // Without a split, `errors` mostly counts those of a tool.
     let is_count = name.ends_with("errors") && parts(name).any(is_split);
-    (is_count || is_hit_rate || has_cut_off || is_rate || parts(name).any(names_one))
+    let is_top = (name.split_once("top-")).is_some_and(|(_, count)| count.parse::<u8>().is_ok())
+        && parts(name).any(|part| part == "top");
+    (is_count || is_top || is_hit_rate || has_cut_off || is_rate || parts(name).any(names_one))
         && !is_setting(name)
 }
 
@@ -99,7 +101,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best |current l(?:r|earning)|(?:success|win|classification).rate|c.index|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
+            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best |current l(?:r|earning)|(?:success|win|classification).rate|c.index|@[0-9]|top-[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")
@@ -118,13 +120,24 @@ pub(super) fn has_named_fraction(line: &[u8]) -> bool {
     FIELD.is_match(line)
 }
 
+/// Whether a line has a named percentage, or a named fraction before a unit or a sign, as in `name: 0.5°`.
+pub(super) fn has_named_quantity(line: &[u8]) -> bool {
+    static FIELD: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(
+            r"(?i-u)(?:[\w.)\]\x80-\xBF] *[:=]|[a-z][ \t])[ \t]*-?(?:\d+(?:\.\d+)? ?%(?:[^|]|$)|\d+\.\d+(?:[a-z()\x80-\xFF]|\+/?-|\.(?:\s|$)))",
+        )
+        .expect("the tests compile it")
+    });
+    FIELD.is_match(line)
+}
+
 /// Whether a line without the name of a result has numbers that are worth comparing with those of later lines.
 pub(super) fn may_have_unknown_result(line: &[u8]) -> bool {
     static AFTER_WORD: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?i-u)[a-z][ \t]+-?\d+\.\d+(?:e-?\d+)?(?:[\s,;|]|$)|[a-z][ :=]+0,\d\d|[a-z]:? \d+ ?(?:/|of|out of) ?\d+\r?$|^(?:epoch|episode|generation) \d+\b.*[a-z][ :=]+\d")
             .expect("the tests compile it")
     });
-    has_named_fraction(line) || AFTER_WORD.is_match(line)
+    has_named_fraction(line) || has_named_quantity(line) || AFTER_WORD.is_match(line)
 }
 
 /// Whether a lower-case word names a part of the data.

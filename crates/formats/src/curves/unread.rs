@@ -17,8 +17,8 @@ use regex::Regex;
 pub(super) use self::scan::names_no_result;
 use self::scan::{Unused, scan};
 use super::names::{
-    has_named_fraction, is_evaluation, is_result, is_setting, is_split, may_have_unknown_result,
-    parts,
+    has_named_fraction, has_named_quantity, is_evaluation, is_result, is_setting, is_split,
+    may_have_unknown_result, parts,
 };
 use super::text::{MAX_COUNTED_LINE_BYTES, compiled, normalized, without_other_numbers};
 
@@ -152,7 +152,10 @@ impl Unread {
         let is_late_field = self.has_results
             && used.is_empty()
             && (!self.shapes.contains_key(&shape) || unused.iter().any(|one| is_long(one.text)))
-            && has_named_fraction(plain.as_bytes());
+            && (has_named_fraction(plain.as_bytes())
+                || plain.contains([':', '='])
+                    && !has_counter
+                    && has_named_quantity(plain.as_bytes()));
         let is_of_evaluation =
             has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
         let is_late_evaluation = is_of_evaluation && self.has_results && used.is_empty();

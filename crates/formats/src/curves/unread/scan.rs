@@ -16,7 +16,9 @@ const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hou
     examples im img imgs image images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
 const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took spent taken dur duration runtime remaining speed throughput fps data mem memory \
-    progress pid ms sec gpu cpu util usage wps wpb ups bsz gb wall";
+    progress pid ms sec gpu cpu util wps wpb ups bsz gb wall";
+/// Their usage is no result, unlike that of a codebook.
+const RESOURCES: &str = "gpu cpu cuda mem memory ram vram disk swap power cache token";
 /// These name settings, but also quantities that a model learns, which then change from line to line.
 const LEARNED: &str = "lambda alpha beta gamma weight factor threshold target";
 /// Without a counter, these may be part of a message or of source code.
@@ -111,7 +113,9 @@ pub(super) fn scan<'a>(
             && may_be_learned(last_word, text);
         // An error has the unit of its target, as in `MAE: 0.67m`.
         let is_adjacent = |name: &OpenName| name.words == 0 && name.first == unused.len();
-        if (!has_unit(after) || name.as_ref().is_some_and(is_adjacent))
+        if (!has_unit(after)
+            || is_in_meters(last_word, text, after)
+            || name.as_ref().is_some_and(is_adjacent))
             && !is_incidental(before, text, after, name.is_some())
             && (name.is_some()
                 || is_count
@@ -151,9 +155,36 @@ fn is_incidental(before: &str, number: &str, after: &str, has_name: bool) -> boo
         && ["step", "steps", "iter"]
             .iter()
             .any(|name| field.ends_with(name));
-    !has_name && (after.starts_with(" k ") || field.ends_with("best epoch") || is_large_step)
+    !has_name
+        && (after.starts_with(" k ")
+            || is_progress(before, after)
+            || field.ends_with("best epoch")
+            || is_large_step)
         || before.ends_with("{:")
         || after.starts_with("%|")
+}
+
+/// Whether the number between these texts is a percentage of the work done.
+fn is_progress(before: &str, after: &str) -> bool {
+    const DOING: &str = "downloading uploading loading processing extracting converting reading writing copying installing \
+        building generating preparing parsing caching scanning indexing fetching receiving resolving compressing unpacking";
+    const DONE: &str =
+        "download downloaded uploaded loaded processed complete completed done finished";
+    let mut neighbors = parts(before).last().into_iter().chain(parts(after).next());
+    after.trim_prefix(' ').starts_with('%')
+        && (parts(before).any(|word| is_among(word, DOING))
+            || neighbors.any(|word| is_among(word, DONE)))
+}
+
+/// After the name of a duration or a size, `m` means minutes or millions.
+fn is_in_meters(name: &str, number: &str, after: &str) -> bool {
+    const OTHERS: &str =
+        "in after for params parameters tokens flops macs steps frames samples seen total";
+    let unit = after.strip_prefix(" m");
+    unit.is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
+        && number.contains('.')
+        && name.starts_with(char::is_alphabetic)
+        && !parts(name).any(|part| is_among(part, OTHERS))
 }
 
 fn may_be_learned(name: &str, number: &str) -> bool {
@@ -219,7 +250,7 @@ fn is_percentage(before: &str, after: &str) -> bool {
     let has_name = before
         .trim_end_matches([' ', ':', '='])
         .ends_with(char::is_alphabetic);
-    has_name && after.starts_with('%') && !after.starts_with("%|")
+    has_name && after.trim_prefix(' ').starts_with('%') && !after.starts_with("%|")
 }
 
 /// Whether `word`, the last of the text `before` a number, makes that a setting or a duration.
@@ -230,6 +261,8 @@ pub(in crate::curves) fn names_no_result(word: &str, is_unit: bool, before: &str
         || word.ends_with("/s")
         || word.ends_with("/sec")
         || word == "norm" && before.contains("grad")
+        || parts(word).any(|part| part == "usage")
+            && parts(before).any(|part| is_among(part, RESOURCES))
         || word == "rate" && is_rate_of_setting(before)
         || word == "to"
             && [" rate to ", "lr to "]
