@@ -18,8 +18,10 @@ const MAX_ROWS: usize = 200;
 pub(super) enum Read {
     /// It is no part of one.
     Other,
-    /// A row, or a border that completes nothing.
+    /// A row.
     Part,
+    /// The last border of a box that lacks a step or a result, with its values.
+    Incomplete(Vec<(String, f64)>),
     /// The last border of a box, with its step and values.
     Complete(i64, Vec<(String, f64)>),
 }
@@ -27,6 +29,7 @@ pub(super) enum Read {
 /// The rows since the last border.
 #[derive(Debug, Default)]
 pub(super) struct Boxes {
+    follows_border: bool,
     section: String,
     values: Vec<(String, f64)>,
 }
@@ -40,13 +43,17 @@ impl Boxes {
     pub(super) fn read(&mut self, line: &str) -> Read {
         if line.len() >= 3 && line.bytes().all(|byte| byte == b'-') {
             let mut values = std::mem::take(self).values;
+            self.follows_border = true;
             let (at, column) = position(&values);
             values.retain(|(name, _)| !name.eq_ignore_ascii_case(column));
             let has_result = values
                 .iter()
                 .any(|(name, _)| is_result(&name.to_ascii_lowercase()));
             let step = at.step.or(at.epoch).filter(|_| has_result);
-            return step.map_or(Read::Part, |step| Read::Complete(step, values));
+            return match step {
+                Some(step) => Read::Complete(step, values),
+                None => Read::Incomplete(values),
+            };
         }
         let cells = line
             .strip_prefix('|')
@@ -54,7 +61,8 @@ impl Boxes {
         let row = cells.filter(|(name, value)| {
             !name.trim().contains(' ') && !value.trim().contains([' ', '|'])
         });
-        let Some((name, value)) = row else {
+        self.follows_border &= line.starts_with('|') || self.is_open();
+        let Some((name, value)) = row.filter(|_| self.follows_border) else {
             return Read::Other;
         };
 

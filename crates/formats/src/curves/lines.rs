@@ -184,7 +184,7 @@ impl LineMetrics {
             && !self.overwritten.counts_epochs
             && !is_lone_counter(line)
             && !names::may_have_result(line)
-            && !names::may_have_unknown_result(line);
+            && !self.text.unread.may_be_unknown(line);
         if is_plain {
             self.unnamed.see(line);
             self.redrawn[usize::from(is_stdout)].clear();

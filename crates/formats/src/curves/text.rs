@@ -36,9 +36,7 @@ pub(super) use self::simplify::{without_other_numbers, without_remarks};
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::columns::{Columns, Row};
-use super::names::{
-    is_among, is_evaluation, is_split, may_have_result, may_have_unknown_result, parts, split_field,
-};
+use super::names::{is_among, is_evaluation, is_split, may_have_result, parts, split_field};
 use super::series::Curves;
 use super::steps::{Phase, Position, Steps};
 use super::trainings::Jumps;
@@ -224,6 +222,10 @@ impl TextCurves {
                 }
             },
             Read::Part => Vec::new(),
+            Read::Incomplete(values) => {
+                self.unread.see_fields(&values);
+                Vec::new()
+            }
             Read::Complete(step, values) => {
                 self.see_stated_step(Some(step));
                 let words = ["table".to_owned()];
@@ -252,7 +254,7 @@ impl TextCurves {
         let lower = announcements::translated(normalized(&prefix::separated(line)));
         self.read_lone_counter(&lower);
         let may_have_result = may_have_result(lower.as_bytes());
-        if !may_have_result && !may_have_unknown_result(lower.as_bytes()) {
+        if !may_have_result && !self.unread.may_be_unknown(lower.as_bytes()) {
             return Vec::new();
         }
         if !may_have_result {

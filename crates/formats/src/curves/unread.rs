@@ -17,8 +17,8 @@ use regex::Regex;
 pub(super) use self::scan::names_no_result;
 use self::scan::{Unused, scan};
 use super::names::{
-    has_named_fraction, has_named_quantity, is_evaluation, is_result, is_setting, is_split,
-    may_have_unknown_result, parts,
+    has_named_fraction, has_named_quantity, is_among, is_evaluation, is_result, is_setting,
+    is_split, may_have_unknown_result, parts,
 };
 use super::text::{MAX_COUNTED_LINE_BYTES, compiled, normalized, without_other_numbers};
 
@@ -64,6 +64,23 @@ pub(super) struct Unread {
 }
 
 impl Unread {
+    /// Whether a line without the name of a result may have one. Once the training has begun, any fraction beside a word may be.
+    pub(super) fn may_be_unknown(&self, line: &[u8]) -> bool {
+        static FRACTION: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
+            regex::bytes::Regex::new(r"(?-u)\d(?:\.\d|e-\d| ?%)").expect("the tests compile it")
+        });
+        // These are part of a printed array.
+        const OF_ARRAYS: &str =
+            "tensor metatensor array device cuda mps dtype torch float32 float64 grad fn inf nan";
+        let is_name = |word: &str| {
+            word.starts_with(char::is_alphabetic)
+                && !is_among(word, OF_ARRAYS)
+                && !word.contains("ackward")
+        };
+        let has_name = || !line.is_ascii() || parts(&String::from_utf8_lossy(line)).any(is_name);
+        may_have_unknown_result(line) || self.has_results && FRACTION.is_match(line) && has_name()
+    }
+
     /// Warns of a field that holds a list of numbers.
     pub(super) fn see_list(&mut self, name: Option<String>) {
         if let Some(name) = name.filter(|_| self.lists.len() < MAX_WARNINGS)
@@ -73,6 +90,13 @@ impl Unread {
             self.warnings.push(format!(
                 "no curve has the numbers in {name:.100} and lists like it; {remedy}"
             ));
+        }
+    }
+
+    /// For the values of a box that gives no points.
+    pub(super) fn see_fields(&mut self, values: &[(String, f64)]) {
+        for (name, value) in values {
+            self.see(&format!("{name}: {value}"), &[], false);
         }
     }
 
@@ -121,7 +145,7 @@ impl Unread {
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
         let has_result = parts(&plain).any(|part| is_result(part) || part == "correct");
         let is_of_results = has_counter || !used.is_empty() || has_split || has_result;
-        if !is_of_results && !may_have_unknown_result(plain.as_bytes()) {
+        if !is_of_results && !self.may_be_unknown(plain.as_bytes()) {
             return;
         }
         let (shape, unused) = scan(&plain, used, has_counter);
@@ -154,6 +178,7 @@ impl Unread {
             && (!self.shapes.contains_key(&shape) || unused.iter().any(|one| is_long(one.text)))
             && (has_named_fraction(plain.as_bytes())
                 || plain.contains([':', '='])
+                    && plain.contains('.')
                     && !has_counter
                     && has_named_quantity(plain.as_bytes()));
         let is_of_evaluation =

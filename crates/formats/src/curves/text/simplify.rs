@@ -364,7 +364,8 @@ pub(super) fn simplified(line: &str) -> String {
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = line.replace(" sec(s)", " sec |");
     let line = line.replace("top 1-", "top1-").replace("top 5-", "top5-");
-    let line = OF_PREVIOUS.replace_all(&line, "|");
+    let line = line.trim_prefix("o "); // It is a bullet.
+    let line = OF_PREVIOUS.replace_all(line, "|");
     let line = LEADING_SPLIT.replace(&line, "$1[$2]");
     let line = TRAINING_LOGGER.replace_all(&line, "|");
     let line = ABBREVIATION.replace_all(&line, "$1 ");

@@ -166,13 +166,14 @@ fn is_incidental(before: &str, number: &str, after: &str, has_name: bool) -> boo
 
 /// Whether the number between these texts is a percentage of the work done.
 fn is_progress(before: &str, after: &str) -> bool {
-    const DOING: &str = "downloading uploading loading processing extracting converting reading writing copying installing \
+    const DOING: &str = "downloading uploading loading processing extracting converting writing copying installing \
         building generating preparing parsing caching scanning indexing fetching receiving resolving compressing unpacking";
-    const DONE: &str =
-        "download downloaded uploaded loaded processed complete completed done finished";
+    const DONE: &str = "download downloaded uploaded loaded processed complete completed done finished deflated stored";
     let mut neighbors = parts(before).last().into_iter().chain(parts(after).next());
     after.trim_prefix(' ').starts_with('%')
-        && (parts(before).any(|word| is_among(word, DOING))
+        && (after.starts_with("%[")
+            || after.ends_with("), done.")
+            || parts(before).any(|word| is_among(word, DOING))
             || neighbors.any(|word| is_among(word, DONE)))
 }
 
@@ -180,8 +181,8 @@ fn is_progress(before: &str, after: &str) -> bool {
 fn is_in_meters(name: &str, number: &str, after: &str) -> bool {
     const OTHERS: &str =
         "in after for params parameters tokens flops macs steps frames samples seen total";
-    let unit = after.strip_prefix(" m");
-    unit.is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
+    let unit = after.trim_prefix(' ').strip_prefix('m');
+    unit.is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
         && number.contains('.')
         && name.starts_with(char::is_alphabetic)
         && !parts(name).any(|part| is_among(part, OTHERS))

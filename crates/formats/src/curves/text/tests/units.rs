@@ -19,6 +19,7 @@ fn a_unit_is_no_part_of_the_next_name() {
             "Epoch 1 acc 0.5 min. loss 0.25",
             "acc@1=0.5 min_loss@1=0.25",
         ),
+        ("Epoch 1\no Val.  loss: 0.5", "val_loss@1=0.5"),
         ("Epoch 1 time 3 cls. loss 0.25", "cls_loss@1=0.25"),
     ] {
         assert_eq!(read(line), expected, "{line}");
