@@ -207,3 +207,46 @@ fn a_listing_outside_the_checkout_names_no_ignored_file_inside() {
         assert_eq!(said.contains("local.yaml"), is_named, "{code}: {said}");
     }
 }
+
+#[test]
+fn a_listing_beside_a_file_names_the_ignored_files_there() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_named) in [
+        ("sorted(Path(sys.argv[1]).parent.iterdir())", true),
+        (
+            "here = os.path.dirname(args.config)\nos.listdir(here)",
+            true,
+        ),
+        ("os.listdir(os.path.dirname(__file__))", true),
+        ("os.listdir(join(os.path.dirname(__file__), 'a'))", false),
+        (
+            "os.makedirs(os.path.dirname(name))\nos.listdir(root)",
+            false,
+        ),
+    ] {
+        let files = [
+            (".gitignore", "*.local.*"),
+            ("t.py", code),
+            ("c.json", "{}"),
+            ("c.local.json", "{}"),
+        ];
+        let said = ran(&node, &checkout(&lab, &files), "true t.py c.json", &[]).said;
+        assert_eq!(said.contains("c.local.json"), is_named, "{code}: {said}");
+    }
+}
+
+#[test]
+fn a_variable_of_one_letter_is_named_under_any_alias() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_named) in [
+        ("from os import environ as E\nE.get('N', 3)", true),
+        ("env = os.environ\nenv['N']", true),
+        ("os.environ.get('A') == 'N'", false),
+    ] {
+        let root = checkout(&lab, &[("t.py", code)]);
+        let said = ran(&node, &root, "true t.py", &[("N", "9")]).said;
+        assert_eq!(said.contains("--env N"), is_named, "{code}: {said}");
+    }
+}

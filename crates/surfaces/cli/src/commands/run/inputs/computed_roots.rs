@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use super::Scan;
 use super::lines::{has_output_word, is_output_in};
 use super::paths::is_in_environment_or_git;
-use super::patterns::{FILTER_LINES, START_DIRECTORY, entries_of, is_filter, patterns_of_filter};
+use super::patterns::{
+    FILTER_LINES, START_DIRECTORY, entries_of, is_filter, lists_directory, patterns_of_filter,
+};
 use super::source::{extension, source_of};
 use crate::commands::run::included::{normalized, relative};
 
@@ -78,6 +80,7 @@ impl Scan<'_> {
         // As in `--root .`. Other roots have a name, by which they are found.
         let mut roots = BTreeSet::from_iter(given.iter().filter(|path| start.starts_with(path)));
         roots.extend(code.lines().any(sets_start_directory).then_some(&start));
+        roots.extend(self.lists_beside_file(&code, command).then_some(&start));
         for root in roots {
             let up = "../".repeat(relative(&start, root).matches("..").count());
             self.glob(&start, &format!("{up}{below}*"));
@@ -109,6 +112,32 @@ impl Scan<'_> {
         for pattern in patterns.iter().filter(|_| is_recursive) {
             self.glob(&start, &format!("**/{pattern}"));
         }
+    }
+
+    /// Whether the code may list the start directory as that of a file: its own, or one among the arguments.
+    fn lists_beside_file(&self, code: &str, command: &[String]) -> bool {
+        let is_here = |kinds: fn(&str) -> bool| {
+            let names = command.iter().flat_map(|word| word.rsplit('=').next());
+            let mut paths = names.map(|name| normalized(&self.start.join(name)));
+            paths.any(|path| {
+                path.parent() == Some(&self.start) && path.is_file() && kinds(extension(&path))
+            })
+        };
+        let takes_parent = |line: &&str| {
+            (line.contains(".parent") || line.contains("dirname("))
+                && !has_output_word(line)
+                && !line.contains("mkdir")
+                && !line.contains("makedirs")
+        };
+        let has_open_listing = code.lines().any(has_computed_root);
+        code.lines().filter(takes_parent).any(|line| {
+            // A literal names another directory, or selects the files.
+            let is_listed = lists_directory(line) && !line.contains("')");
+            match line.contains("__file__") {
+                true => is_listed && is_here(|kind| kind == "py"),
+                false => (is_listed || has_open_listing) && is_here(|kind| kind != "py"),
+            }
+        })
     }
 
     /// The directories of the checkout among the arguments, except those for outputs.

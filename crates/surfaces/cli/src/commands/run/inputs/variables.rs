@@ -322,13 +322,18 @@ fn is_mentioned(name: &str, text: &str) -> bool {
     let mut words = text
         .match_indices(name)
         .filter(|(at, _)| identifier(&text[*at..]) == name);
-    name.len() > 1
-        && words.any(|(at, _)| {
-            let (before, after) = (&text[..at], &text[at + name.len()..]);
-            before.ends_with(['"', '\'']) && after.starts_with(['"', '\''])
-                || before.trim_end_matches('{').ends_with('$')
-                || before.ends_with(['.', '{']) && !before.ends_with("logging.") && is_foreign()
-        })
+    words.any(|(at, _)| {
+        let (before, after) = (&text[..at], &text[at + name.len()..]);
+        // A single letter counts only as a key or a first argument.
+        if name.len() == 1 {
+            let call = before.strip_suffix(['"', '\'']);
+            return call.is_some_and(|call| call.ends_with(['(', '[']))
+                && after.starts_with(['"', '\'']);
+        }
+        before.ends_with(['"', '\'']) && after.starts_with(['"', '\''])
+            || before.trim_end_matches('{').ends_with('$')
+            || before.ends_with(['.', '{']) && !before.ends_with("logging.") && is_foreign()
+    })
 }
 
 /// The words of a shell script that may name a variable without `$`: in arithmetic, a test or another language, or through `${!name}`.
