@@ -176,11 +176,7 @@ impl Unread {
         let is_late_field = self.has_results
             && used.is_empty()
             && (!self.shapes.contains_key(&shape) || unused.iter().any(|one| is_long(one.text)))
-            && (has_named_fraction(plain.as_bytes())
-                || plain.contains([':', '='])
-                    && plain.contains('.')
-                    && !has_counter
-                    && has_named_quantity(plain.as_bytes()));
+            && has_field(&plain, has_counter);
         let is_of_evaluation =
             has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
         let is_late_evaluation = is_of_evaluation && self.has_results && used.is_empty();
@@ -243,6 +239,12 @@ impl Unread {
             self.warnings.push(last.to_owned());
         }
     }
+}
+
+/// Whether a line has a named fraction. Beside a counter, a percentage may be progress.
+fn has_field(line: &str, has_counter: bool) -> bool {
+    let may_have_quantity = !has_counter && line.contains([':', '=']) && line.contains('.');
+    has_named_fraction(line.as_bytes()) || may_have_quantity && has_named_quantity(line.as_bytes())
 }
 
 fn results_in_remark(plain: &str, unused: &[Unused<'_>]) -> Vec<f64> {

@@ -113,9 +113,8 @@ pub(super) fn scan<'a>(
             && may_be_learned(last_word, text);
         // An error has the unit of its target, as in `MAE: 0.67m`.
         let is_adjacent = |name: &OpenName| name.words == 0 && name.first == unused.len();
-        if (!has_unit(after)
-            || is_in_meters(last_word, text, after)
-            || name.as_ref().is_some_and(is_adjacent))
+        let is_plain = !has_unit(after) || is_in_meters(last_word, text, after);
+        if (is_plain || name.as_ref().is_some_and(is_adjacent))
             && !is_incidental(before, text, after, name.is_some())
             && (name.is_some()
                 || is_count
