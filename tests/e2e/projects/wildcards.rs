@@ -237,13 +237,22 @@ fn a_listing_beside_a_file_names_the_ignored_files_there() {
 }
 
 #[test]
-fn a_variable_of_one_letter_is_named_under_any_alias() {
+fn a_variable_is_named_under_any_alias_of_the_environment() {
     let lab = Lab::new();
     let node = lab.one();
     for (code, is_named) in [
         ("from os import environ as E\nE.get('N', 3)", true),
         ("env = os.environ\nenv['N']", true),
+        (
+            "from os import environ as E\n[k for k, v in E.items() if k.lower() in 'n']",
+            true,
+        ),
+        ("get = os.getenv\nfor key in ('A', 'N'): get(key)", true),
         ("os.environ.get('A') == 'N'", false),
+        (
+            "env = os.environ.copy()\nenv['A'] = '1'\nrun(N, env=env)",
+            false,
+        ),
     ] {
         let root = checkout(&lab, &[("t.py", code)]);
         let said = ran(&node, &root, "true t.py", &[("N", "9")]).said;

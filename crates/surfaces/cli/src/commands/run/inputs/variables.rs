@@ -1,5 +1,6 @@
 //! The variables of the shell that a job needs and does not get.
 
+mod aliases;
 mod selected;
 
 use std::collections::{BTreeSet, HashSet};
@@ -164,7 +165,7 @@ impl Scan<'_> {
         });
         let sources = Vec::from_iter(small.map(|file| source_of(file)));
         let modules = sources.iter().filter(|(kind, _)| *kind == "py");
-        let modules = Vec::from_iter(modules.map(|(_, text)| text));
+        let modules = Vec::from_iter(modules.map(|(_, text)| aliases::resolved(text)));
         if modules.is_empty() {
             return;
         }

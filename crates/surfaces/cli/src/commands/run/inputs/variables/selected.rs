@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::{
-    READERS, exported, identifier, identifiers, is_upper_case, reads_variables, takes_all_variables,
+    READERS, aliases, exported, identifier, identifiers, is_upper_case, reads_variables,
+    takes_all_variables,
 };
 use crate::commands::run::inputs::patterns;
 
@@ -12,6 +13,7 @@ pub(in crate::commands::run::inputs) fn names_in_python(path: &Path, text: &str)
     if !reads_variables(text) {
         return Vec::new();
     }
+    let text = &*aliases::resolved(text);
     let literals = text.split(['"', '\'']);
 
     // As in `f"APP_{name}"`, and in the options of pydantic, Dynaconf and Click.
