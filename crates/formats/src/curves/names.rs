@@ -101,7 +101,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best |current l(?:r|earning)|(?:success|win|classification).rate|c.index|@[0-9]|top-[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
+            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best[ :]|current l(?:r|earning)|(?:success|win|classification).rate|c.index|@[0-9]|top-[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")

@@ -10,6 +10,8 @@ mod best;
 mod doubtful;
 mod filter;
 mod headings;
+mod inherited;
+mod letters;
 mod mentions;
 mod order;
 mod placeholders;
@@ -28,6 +30,7 @@ pub(super) use self::alone::is_lone_counter;
 use self::filter::Part;
 pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES, is_of_keras};
 use self::headings::Headings;
+pub(super) use self::letters::normalized;
 use self::mentions::{Mention, Mentions};
 use self::position::{COUNTER, Counters, take_counters};
 pub(super) use self::simplify::numbers::plain_number;
@@ -54,29 +57,6 @@ pub(super) fn is_noise(word: &str) -> bool {
 
 pub(super) fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile every pattern")
-}
-
-/// In lower case, with ASCII in place of the full-width characters of East Asian text.
-pub(super) fn normalized(line: &str) -> String {
-    if line.is_ascii() {
-        let lower = line.to_ascii_lowercase();
-        return if lower.contains('^') {
-            lower.replace("r^2", "r2")
-        } else {
-            lower
-        };
-    }
-    let narrow = |letter: char| match letter {
-        '！'..='～' => {
-            char::from_u32(u32::from(letter) - 0xFEE0).expect("that block mirrors ASCII")
-        }
-        '²' => '2',
-        '【' => '[',
-        '】' => ']',
-        _ => letter,
-    };
-    let line = String::from_iter(line.replace('，', ", ").chars().map(narrow));
-    line.to_ascii_lowercase().replace("r^2", "r2")
 }
 
 /// Whether the counter of a line, which is replaced by `|`, is that of the best epoch rather than the current one.
@@ -114,6 +94,7 @@ pub(super) struct TextCurves {
     best: best::Best,
     doubtful: doubtful::DoubtfulCounters,
     units: units::Units,
+    inherited: inherited::InheritedSplit,
     mentions: Mentions,
     is_resumed: bool,
     pub(super) filter: Filter,
@@ -192,6 +173,7 @@ impl TextCurves {
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
             .chain(self.units.warnings())
+            .chain(self.inherited.warning())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -290,6 +272,7 @@ impl TextCurves {
         if let Some(point) = scalars.first() {
             self.check_epoch(point, counters.own.epoch, current, &rest);
             self.units.see(&lower, &scalars);
+            self.inherited.see(&lower, &scalars);
             self.doubtful.see(&plain, counters.own, self.epoch, point);
             if !has_counter {
                 self.lone.see_point(&point.tag);

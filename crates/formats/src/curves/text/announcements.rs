@@ -39,7 +39,11 @@ pub(super) fn translated(line: String) -> String {
 /// As in `Best results so far:`.
 fn is_best_heading(words: &[&str]) -> bool {
     let is_plain = |word: &&str| is_among(word, "result results metrics performance scores so far");
-    matches!(words, [BEST, rest @ ..] if !rest.is_empty() && rest.iter().all(is_plain))
+    match words {
+        ["current" | "overall", BEST, rest @ ..] => rest.iter().all(is_plain),
+        [BEST, rest @ ..] => !rest.is_empty() && rest.iter().all(is_plain),
+        _ => false,
+    }
 }
 
 impl TextCurves {

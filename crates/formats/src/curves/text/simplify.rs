@@ -144,10 +144,10 @@ static OF_PREVIOUS: LazyLock<Regex> = LazyLock::new(|| {
         r"[(\[](?:prev|previous|prior|last) (?:epoch|step|iter|iteration)(?: [0-9]+)?[:,] *[a-z][^)\]]*[)\]]",
     )
 });
-/// The name of a run, as in `run=dev` and `test_run_3`.
+/// The name of a run or a device, as in `run=dev`, `test_run_3` and `dev=cpu`.
 static RUN_NAME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b",
+        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b|\bdev ?[:=] ?(?:cuda|cpu|mps|gpu)(?::\d+)?",
     )
 });
 /// `time per step 12`, `loss per epoch: 0.5` and `loss per 100 training steps: 0.5`.

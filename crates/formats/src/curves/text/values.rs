@@ -167,7 +167,10 @@ fn all_values_in(
 
 /// Whether a split in the `name` after these `labels` describes the line. In `train time 9s, eval time 1s, loss 1.4`, neither does.
 fn may_describe(line: &str, labels: &[String], name: &str, has_counter: bool) -> bool {
+    // Beside a counter, a record is followed by the current results.
+    let is_record = has_counter && name.starts_with("best ");
     labels.iter().filter(|word| is_split(word)).count() < 2
+        && !is_record
         && (name_of(name, has_counter).is_some()
             || parts(line).filter(|part| is_split(part)).count() < 2)
 }

@@ -1,4 +1,4 @@
-//! Words that belong to the number before them.
+//! Words beside a name that are no part of it.
 
 use super::read;
 
@@ -40,6 +40,23 @@ fn a_number_after_a_split_is_its_epoch_and_one_after_top_its_cut_off() {
         (
             "Epoch 1 Top-1 20.5% Top-5: 50.5%",
             "top-1@1=20.5 top-5@1=50.5",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_device_or_a_record_gives_the_other_results_no_split() {
+    for (lines, expected) in [
+        ("dev=cuda:0 epoch 1 loss 0.5", "loss@1=0.5"),
+        (
+            "Epoch 1, Best val acc: 0.5, loss: 0.25",
+            "best_val_acc@1=0.5 loss@1=0.25",
+        ),
+        (
+            "Epoch 1 loss 0.5\n=> Current best:\nacc 0.25",
+            "loss@1=0.5 best/acc@1=0.25",
         ),
     ] {
         assert_eq!(read(lines), expected, "{lines}");
