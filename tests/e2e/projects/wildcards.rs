@@ -248,6 +248,10 @@ fn a_variable_is_named_under_any_alias_of_the_environment() {
             true,
         ),
         ("get = os.getenv\nfor key in ('A', 'N'): get(key)", true),
+        (
+            "env = os.environ.copy()\n[k.lower() in 'n' for k in env]",
+            true,
+        ),
         ("os.environ.get('A') == 'N'", false),
         (
             "env = os.environ.copy()\nenv['A'] = '1'\nrun(N, env=env)",

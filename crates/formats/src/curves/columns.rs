@@ -18,7 +18,7 @@ use super::tables::position;
 use super::unread::names_no_result;
 
 /// A header starts with one of these.
-const COUNTERS: &str = "epoch step iter iteration global_step episode";
+const COUNTERS: &str = "epoch step iter itr iteration global_step episode";
 /// These columns count results. Other whole numbers mostly count work.
 const TALLIES: &str = "errors mistakes wrong correct solved wins";
 const MAX_LINE_BYTES: usize = 1_000;

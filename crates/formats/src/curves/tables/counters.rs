@@ -9,7 +9,7 @@ use crate::curves::names::is_result;
 use crate::curves::steps::Position;
 
 /// In order of preference. The first seven count through all epochs.
-pub(super) const STEP_COLUMNS: [&str; 15] = [
+pub(super) const STEP_COLUMNS: [&str; 16] = [
     "global_step",
     "_step",
     "current_steps",
@@ -20,6 +20,7 @@ pub(super) const STEP_COLUMNS: [&str; 15] = [
     "step",
     "iteration",
     "iter",
+    "itr",
     "training_iteration",
     "batch_idx",
     "update",

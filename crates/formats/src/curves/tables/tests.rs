@@ -34,6 +34,7 @@ fn a_text_file_may_be_named_after_its_result() {
     for (path, header, expected) in [
         ("rewards.csv", "episode,mean,std", "mean@1=0.5 std@1=0.75"),
         ("errors.csv", "iter,l2,linf", "l2@1=0.5 linf@1=0.75"),
+        ("log.csv", "itr,loss,acc", "loss@1=0.5 acc@1=0.75"),
         ("fit.csv", "epoch,train,val", "train@1=0.5 val@1=0.75"),
     ] {
         assert_eq!(

@@ -144,10 +144,10 @@ static OF_PREVIOUS: LazyLock<Regex> = LazyLock::new(|| {
         r"[(\[](?:prev|previous|prior|last) (?:epoch|step|iter|iteration)(?: [0-9]+)?[:,] *[a-z][^)\]]*[)\]]",
     )
 });
-/// The name of a run or a device, as in `run=dev`, `test_run_3` and `dev=cpu`.
+/// The name of a run, or a setting, as in `run=dev`, `test_run_3`, `dev=cpu` and `val every 5`.
 static RUN_NAME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b|\bdev ?[:=] ?(?:cuda|cpu|mps|gpu)(?::\d+)?",
+        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b|\b(?:model|run)[ :=]+(?:test|dev|val|eval)[_-]v?\d+\b|\bdev ?[:=] ?(?:cuda|cpu|mps|gpu)(?::\d+)?|\b(?:test|val|eval)[a-z]*[ _](?:every|interval|freq)[ :=]+\d+\b",
     )
 });
 /// `time per step 12`, `loss per epoch: 0.5` and `loss per 100 training steps: 0.5`.

@@ -47,9 +47,14 @@ fn a_number_after_a_split_is_its_epoch_and_one_after_top_its_cut_off() {
 }
 
 #[test]
-fn a_device_or_a_record_gives_the_other_results_no_split() {
+fn a_setting_or_a_record_gives_the_other_results_no_split() {
     for (lines, expected) in [
         ("dev=cuda:0 epoch 1 loss 0.5", "loss@1=0.5"),
+        ("[cuda:0] dev: cpu | Epoch 1 | loss 0.5", "loss@1=0.5"),
+        ("Epoch 1 (val every 5) loss 0.5", "loss@1=0.5"),
+        ("Epoch 1 eval_interval=5 loss 0.5", "loss@1=0.5"),
+        ("epoch 1 test_v2 acc 0.5", "test_v2_acc@1=0.5"),
+        ("model val_v2 epoch 1 loss 0.5", "loss@1=0.5"),
         (
             "Epoch 1, Best val acc: 0.5, loss: 0.25",
             "best_val_acc@1=0.5 loss@1=0.25",
