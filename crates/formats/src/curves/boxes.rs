@@ -30,6 +30,8 @@ pub(super) enum Read {
 #[derive(Debug, Default)]
 pub(super) struct Boxes {
     follows_border: bool,
+    /// An earlier box was complete, so rows are part of one even without a border above them.
+    has_completed: bool,
     section: String,
     values: Vec<(String, f64)>,
 }
@@ -42,7 +44,8 @@ impl Boxes {
 
     pub(super) fn read(&mut self, line: &str) -> Read {
         if line.len() >= 3 && line.bytes().all(|byte| byte == b'-') {
-            let mut values = std::mem::take(self).values;
+            let mut values = std::mem::take(&mut self.values);
+            self.section.clear();
             self.follows_border = true;
             let (at, column) = position(&values);
             values.retain(|(name, _)| !name.eq_ignore_ascii_case(column));
@@ -50,6 +53,7 @@ impl Boxes {
                 .iter()
                 .any(|(name, _)| is_result(&name.to_ascii_lowercase()));
             let step = at.step.or(at.epoch).filter(|_| has_result);
+            self.has_completed |= step.is_some();
             return match step {
                 Some(step) => Read::Complete(step, values),
                 None => Read::Incomplete(values),
@@ -62,7 +66,11 @@ impl Boxes {
             !name.trim().contains(' ') && !value.trim().contains([' ', '|'])
         });
         self.follows_border &= line.starts_with('|') || self.is_open();
-        let Some((name, value)) = row.filter(|_| self.follows_border) else {
+        let is_in_box = self.follows_border || self.has_completed;
+        let Some((name, value)) = row else {
+            if !is_in_box && !line.starts_with('|') {
+                self.values.clear();
+            }
             return Read::Other;
         };
 
@@ -78,6 +86,7 @@ impl Boxes {
         {
             self.values.push((format!("{}{name}", self.section), value));
         }
-        Read::Part
+        // Until a border follows, the row may also be part of something else.
+        if is_in_box { Read::Part } else { Read::Other }
     }
 }

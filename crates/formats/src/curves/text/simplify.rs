@@ -72,7 +72,7 @@ static PHRASE: LazyLock<Regex> = LazyLock::new(|| {
 });
 static INDEX: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
+        r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])]|-[a-z])",
     )
 });
 /// `loss 2: 0.5`, where the first number is part of the name.
@@ -363,7 +363,6 @@ pub(super) fn simplified(line: &str) -> String {
         without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line)).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = line.replace(" sec(s)", " sec |");
-    let line = line.replace("top 1-", "top1-").replace("top 5-", "top5-");
     let line = line.trim_prefix("o "); // It is a bullet.
     let line = OF_PREVIOUS.replace_all(line, "|");
     let line = LEADING_SPLIT.replace(&line, "$1[$2]");
@@ -425,7 +424,8 @@ pub(super) fn simplified(line: &str) -> String {
         false => found[0].to_owned(),
     });
     let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
-        let gap = if &found[1] == "top" { "" } else { " |" };
+        let is_in_name = &found[1] == "top" || found[4].starts_with('-');
+        let gap = if is_in_name { "" } else { " |" };
         format!("{}{}{gap}{}", &found[1], &found[2], &found[4])
     });
     line.into_owned()

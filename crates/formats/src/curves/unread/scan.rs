@@ -169,10 +169,13 @@ fn is_progress(before: &str, after: &str) -> bool {
         building generating preparing parsing caching scanning indexing fetching receiving resolving compressing unpacking";
     const DONE: &str = "download downloaded uploaded loaded processed complete completed done finished deflated stored";
     let mut neighbors = parts(before).last().into_iter().chain(parts(after).next());
+    let field = before.trim_end_matches([' ', ':', '=', '|']);
+    let field = field.rsplit([',', ';', ':', '|', ']']).next();
+    let verb = field.and_then(|field| parts(field).next());
     after.trim_prefix(' ').starts_with('%')
         && (after.starts_with("%[")
             || after.ends_with("), done.")
-            || parts(before).any(|word| is_among(word, DOING))
+            || verb.is_some_and(|word| is_among(word, DOING))
             || neighbors.any(|word| is_among(word, DONE)))
 }
 

@@ -1,7 +1,7 @@
 use crate::curves::lines::{Line, LineMetrics};
 
-/// The warnings for two lines of this form, in which `N` is 1 and then 2.
-fn warnings(form: &str) -> Vec<String> {
+/// Reads two lines of this form, in which `N` is 1 and then 2.
+fn read_twice(form: &str) -> LineMetrics {
     let mut metrics = LineMetrics::default();
     for number in ["1", "2"] {
         for text in form.replace('N', number).lines() {
@@ -11,7 +11,11 @@ fn warnings(form: &str) -> Vec<String> {
             metrics.read(Line::plain(text));
         }
     }
-    metrics.take_warnings()
+    metrics
+}
+
+fn warnings(form: &str) -> Vec<String> {
+    read_twice(form).take_warnings()
 }
 
 /// Lines, and the numbers that their warning quotes.
@@ -102,6 +106,10 @@ const UNREAD: &[(&str, &str)] = &[
     ("k-nn: 0.N", "0.2"),
     ("Exact match: 5N.5%", "52.5"),
     ("Exact match 5N %", "52"),
+    ("Processing done, exact match: 5N.5%", "52.5"),
+    ("Loading took long; purity 5N.5%", "52.5"),
+    ("After loading: exact match: 5N.5%", "52.5"),
+    ("Dependency parsing UAS: 5N.5%", "52.5"),
     ("loss 0.5\nExact match: 57.5%", "57.5"),
     ("Rank-1  : 5N.5%", "52.5"),
     ("Linear probe: 142N/5000 = 28.N%", "28.2"),
@@ -183,6 +191,21 @@ fn results_that_a_log_file_has_get_no_warning() {
         }
         let warnings = [metrics.take_warnings(), metrics.disorder()].concat();
         assert_eq!(warnings.len(), count, "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_box_needs_no_top_border() {
+    for rows in [
+        "| step | N |\n| loss | 0.N |",
+        "| loss | 0.N |\n| step | N |",
+    ] {
+        let form = format!("saved\n{rows}\n-----");
+        let mut metrics = read_twice(&form);
+        let points = metrics.take(u64::MAX);
+        let points = Vec::from_iter(points.iter().map(|(one, _)| (one.step, one.value)));
+        assert_eq!(points, [(1, 0.1), (2, 0.2)], "{form}");
+        assert_eq!(metrics.take_warnings(), [""; 0], "{form}");
     }
 }
 

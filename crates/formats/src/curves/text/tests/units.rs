@@ -38,6 +38,10 @@ fn a_number_after_a_split_is_its_epoch_and_one_after_top_its_cut_off() {
             "top1-err@1=20.5 top5-err@1=5.5",
         ),
         (
+            "Epoch 1 Top 3-err 20.5, top 10-acc: 5.5",
+            "top3-err@1=20.5 top10-acc@1=5.5",
+        ),
+        (
             "Epoch 1 Top-1 20.5% Top-5: 50.5%",
             "top-1@1=20.5 top-5@1=50.5",
         ),
