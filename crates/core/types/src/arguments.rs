@@ -85,7 +85,7 @@ fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Opti
         has_script
             && !is_complete
             && (name.len() > 2 || is_plain && !["v", "vv", "q"].contains(&name))
-            || next.is_some_and(|next| is_number(next))
+            || next.is_some_and(|next| next.split(',').all(is_number))
     };
     let is_short = |name: &&str| name.starts_with(char::is_alphabetic) && has_value(name);
     word.strip_prefix("--")
@@ -364,6 +364,7 @@ mod tests {
                 "name=lr=0.1 from=epoch=3-step=9.ckpt wd=1",
             ),
             ("python a.py -lr 0.1 -v data -b 2 -1 -3", "lr=0.1 b=2 -1 -3"),
+            ("python a.py -q 8,8 -v 0.5,1", "q=8,8 v=0.5,1"),
             (
                 "python a.py -optim adam -lr=0.1 -no-cuda in/ -amp -vv data",
                 "optim=adam lr=0.1",
