@@ -10,11 +10,15 @@ const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// Whether it runs uv with this subcommand.
 pub(super) fn has_uv(code: &str, verb: &str) -> bool {
+    has_subcommand(code, "uv", verb)
+}
+
+pub(super) fn has_subcommand(code: &str, tool: &str, verb: &str) -> bool {
     let mut words = shell_words(code).filter(|word| !word.starts_with('-'));
     let mut previous = "";
     words.any(|word| {
         let program = std::mem::replace(&mut previous, word);
-        word == verb && program.trim_start_matches('@').rsplit('/').next() == Some("uv")
+        word == verb && program.trim_start_matches('@').rsplit('/').next() == Some(tool)
     })
 }
 

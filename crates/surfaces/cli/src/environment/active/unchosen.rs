@@ -6,7 +6,9 @@ use types::{EnvironmentKind, EnvironmentSpecV1};
 
 use super::named_environments;
 use crate::environment::declared::{fits, requirements_of};
-use crate::environment::shell::{has_uv, makes_environment, shell_code, shell_words};
+use crate::environment::shell::{
+    has_subcommand, has_uv, makes_environment, shell_code, shell_words,
+};
 use crate::environment::{Code, EnvironmentOptions, live};
 
 /// Names the imported packages that the job may lack.
@@ -70,8 +72,11 @@ fn uses_shell_python(text: &str, code: &Code) -> bool {
     }
 
     let has_active = std::env::var_os("VIRTUAL_ENV").is_some();
+    let is_managed =
+        |line: &str| has_subcommand(line, "poetry", "run") || has_subcommand(line, "pipenv", "run");
     let is_used = |line: &str| match has_uv(line, "run") {
         true => has_active && (line.contains("--active") || line.contains("--no-project")),
+        false if is_managed(line) => has_active,
         false => shell_words(line).any(|word| {
             let word = word.trim_start_matches('@');
             word.starts_with("python") || word.ends_with(".py") || word.ends_with(".ipynb")
