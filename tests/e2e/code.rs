@@ -24,11 +24,12 @@ fn show_gives_back_the_changes_that_an_experiment_ran_with() {
             copy.to_str().unwrap(),
         ],
     );
+    git(&code, &["config", "diff.context", "0"]);
     // Changes that git hides count too.
     for mark in ["--skip-worktree", "--assume-unchanged"] {
         git(&code, &["update-index", mark, "train.py"]);
     }
-    fs::write(code.join("train.py"), "print(1)\nprint(3)\n").unwrap();
+    fs::write(code.join("train.py"), "print(1)\nprint(3)\nprint(2)\n").unwrap();
     fs::write(code.join("model.bin"), [0_u8, 1, 2, 255]).unwrap();
     fs::write(code.join("latin.csv"), b"K\xf6ln\n").unwrap();
     git(&code, &["add", "model.bin", "latin.csv"]);
@@ -56,6 +57,42 @@ fn show_gives_back_the_changes_that_an_experiment_ran_with() {
     let id = node.submit_code(&code, &["--", "true"]);
     let patch = node.muster(&["show", &id, "--diff"]).success();
     assert!(patch.contains("# \"train.py\" had CRLF"), "{patch}");
+}
+
+#[test]
+fn a_change_that_a_git_filter_hides_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let code = lab.path().join("code");
+    fs::create_dir(&code).unwrap();
+    git(&code, &["init", "-q", "-b", "main"]);
+    git(&code, &["config", "filter.strip.clean", "grep -v LOCAL"]);
+    git(&code, &["config", "filter.code.clean", "tr a-y b-z"]);
+    git(&code, &["config", "filter.code.smudge", "tr b-z a-y"]);
+    for (name, text) in [
+        (".gitattributes", "*.py filter=strip\n*.txt filter=code\n"),
+        ("train.py", "lr = 0.1\n"),
+        ("same.py", "lr = 0.1\n"),
+        ("encoded.txt", "abc\n"),
+    ] {
+        fs::write(code.join(name), text).unwrap();
+    }
+    git(&code, &["add", "."]);
+    git(&code, &["commit", "-q", "-m", "first"]);
+    let shown = || {
+        let id = node.submit_code(&code, &["--", "true"]);
+        node.muster(&["show", &id, "--diff"])
+    };
+    assert!(shown().err.contains("nothing was changed"));
+
+    fs::write(code.join("train.py"), "lr = 0.1\nlr = 0.5 # LOCAL\n").unwrap();
+    let shown = shown();
+    assert!(!shown.err.contains("nothing was changed"), "{}", shown.err);
+    assert!(
+        shown.out.contains("changes to \"train.py\" out of"),
+        "{}",
+        shown.out
+    );
 }
 
 #[test]

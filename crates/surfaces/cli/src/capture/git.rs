@@ -2,6 +2,7 @@
 
 mod command;
 mod diff;
+mod filters;
 mod hidden;
 mod metadata;
 mod remote;

@@ -16,8 +16,9 @@ const SETTINGS: [&str; 6] = [
     "-c",
     "core.hooksPath=/dev/null",
 ];
-/// Variables that would point git at another repository, as they do in a hook.
-const MISLEADING: [&str; 7] = [
+/// Variables that would point git at another repository, as they do in a hook, or override the options of a diff.
+const MISLEADING: [&str; 8] = [
+    "GIT_DIFF_OPTS",
     "GIT_DIR",
     "GIT_WORK_TREE",
     "GIT_INDEX_FILE",

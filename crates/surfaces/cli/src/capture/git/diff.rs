@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use super::command::{Input, git_with};
-use super::{LISTING_LIMIT_BYTES, hidden, records};
+use super::{LISTING_LIMIT_BYTES, filters, hidden, records};
 use crate::capture::ignore::IgnoreRules;
 use crate::capture::listing::join;
 use crate::error::Error;
@@ -40,7 +40,9 @@ pub(super) fn of(
     };
     let error = match diff.without(&[]) {
         Err(error @ Error::Git { .. }) => error,
-        Ok(patch) => return Ok([diff.line_ending_notes(&patch), patch].concat()),
+        Ok(patch) => {
+            return Ok([diff.filter_note()?, diff.line_ending_notes(&patch), patch].concat());
+        }
         other => return other,
     };
 
@@ -53,6 +55,7 @@ pub(super) fn of(
     });
     Ok([
         String::from_iter(lines).into_bytes(),
+        diff.filter_note()?,
         diff.without(&missing)?,
     ]
     .concat())
@@ -79,6 +82,10 @@ impl Diff<'_> {
         git_with(self.directory, &arguments, limit, self.input)
     }
 
+    fn leaves_out(&self, name: &[u8]) -> bool {
+        (self.rules).leave_out(&String::from_utf8_lossy(&join(self.prefix, name)), false)
+    }
+
     fn without(&self, excluded: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
         let exclude = |path: &[u8]| [b":(top,exclude,literal)", path].concat();
         let mut paths = vec![b"--".to_vec(), b".".to_vec()];
@@ -86,10 +93,11 @@ impl Diff<'_> {
         if !self.rules.is_empty() {
             let words = "diff HEAD --name-only --no-renames -z --no-ext-diff";
             let names = self.git(words, &paths, LISTING_LIMIT_BYTES)?;
-            let is_left_out = |name: &&[u8]| {
-                (self.rules).leave_out(&String::from_utf8_lossy(&join(self.prefix, name)), false)
-            };
-            paths.extend(records(&names).filter(is_left_out).map(exclude));
+            paths.extend(
+                records(&names)
+                    .filter(|name| self.leaves_out(name))
+                    .map(exclude),
+            );
         }
         let inside = if self.prefix.is_empty() {
             &b""[..]
@@ -98,7 +106,8 @@ impl Diff<'_> {
         };
         let prefixes = [b"--src-prefix=a/", b"--dst-prefix=b/"]
             .map(|flag| [flag, self.prefix, inside].concat());
-        let words = "diff HEAD --binary --no-color --no-ext-diff --no-textconv --submodule=short";
+        // Without context, as with `diff.context = 0`, `git apply` puts added lines at the end of the file.
+        let words = "diff HEAD --binary --unified=3 --no-color --no-ext-diff --no-textconv --submodule=short";
         let more = [prefixes.to_vec(), paths].concat();
         let patch = self.git(words, &more, self.limit)?;
         if std::str::from_utf8(&patch).is_ok() {
@@ -121,6 +130,21 @@ impl Diff<'_> {
                     Err(_) => binary,
                 });
         Ok(Vec::from_iter(chosen).concat())
+    }
+
+    /// A line that names the files whose changes a filter may keep out of the patch.
+    fn filter_note(&self) -> Result<Vec<u8>, Error> {
+        let changed = filters::changed_files(self.directory, |name| !self.leaves_out(name))?;
+        if changed.is_empty() {
+            return Ok(Vec::new());
+        }
+        let quoted =
+            |name: &Vec<u8>| format!("{:?}", String::from_utf8_lossy(&join(self.prefix, name)));
+        let names = api::abridged(&Vec::from_iter(changed.iter().map(quoted)));
+        let note = format!(
+            "# a git filter may keep changes to {names} out of this patch; the job had the unfiltered files\n"
+        );
+        Ok(note.into_bytes())
     }
 
     /// A line for each changed file that has CRLF here, and LF in git and therefore in the patch.
