@@ -178,6 +178,9 @@ impl TextCurves {
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
         let mut scalars = self.read_any(line);
+        if scalars.is_empty() {
+            self.see_loaded_model(line);
+        }
         scalars.splice(..0, self.bars.released.drain(..));
         scalars
     }

@@ -189,7 +189,7 @@ mod tests {
             ),
             (
                 "epoch 1N loss 0.N\nBest epoch: 11\ntest acc 0.9N",
-                "below the best epoch, 11, are at the last, 13",
+                "about epoch 11 are at the last epoch, 13",
             ),
             ("epoch N loss 0.N\n{'testN_loss': 0.5}", "numbered from 0"),
             (

@@ -130,7 +130,7 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
         series_in_any_format,
         numeric::series_in,
         series_below_header,
-        series_without_header,
+        numeric::series_without_header,
         series_by_checkpoint,
     ];
     let mut found = std::iter::once(results).chain(ways.iter().map(|way| way(path, text)));
@@ -180,27 +180,6 @@ fn series_below_header(path: &str, text: &str) -> BTreeSet<String> {
         is_among(stem_and_extension(path).1, "txt dat tab tex html") && resembles_log(path, text);
     let results = words.filter(|word| is_table && is_result(&word.to_ascii_lowercase()));
     results.map(str::to_owned).collect()
-}
-
-/// The name of a log that has only numbers, and whose rows start with a rising count. It stands for the unnamed columns.
-fn series_without_header(path: &str, text: &str) -> BTreeSet<String> {
-    let lines = text.lines().filter(|line| !line.starts_with('#'));
-    let rows = lines.map(|line| {
-        let cells = line
-            .split([' ', '\t', ',', ';', '[', ']'])
-            .filter(|cell| !cell.is_empty());
-        cells
-            .map(|cell| cell.parse::<f64>())
-            .collect::<Result<Vec<_>, _>>()
-    });
-    let rows = rows.collect::<Result<Vec<_>, _>>().unwrap_or_default(); // It has other text.
-    let is_counted = |row: &Vec<f64>| row.len() > 1 && row[0].fract() == 0.0;
-    let is_series = rows.len() > 2
-        && rows.iter().all(is_counted)
-        && rows.is_sorted_by(|one, next| one[0] < next[0])
-        && rows.iter().flatten().any(|value| value.fract() != 0.0);
-    let stem = stem_and_extension(path).0;
-    BTreeSet::from_iter((is_series && is_named_like_log(path)).then(|| stem.to_owned()))
 }
 
 /// The results that recur with a fraction in a text whose counter recurs too, or the one that names a file of bare numbers.

@@ -32,6 +32,39 @@ pub(super) fn series_in(path: &str, text: &str) -> BTreeSet<String> {
     results.collect()
 }
 
+/// The name of a log that has only values, and a column with a rising count. It stands for the unnamed columns.
+pub(super) fn series_without_header(path: &str, text: &str) -> BTreeSet<String> {
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let rows = lines.map(|line| {
+        let cells = line.split([' ', '\t', ',', ';', '[', ']']);
+        Option::<Vec<f64>>::from_iter(cells.filter(|cell| !cell.is_empty()).map(value_of))
+    });
+    let rows = Option::<Vec<_>>::from_iter(rows).unwrap_or_default(); // It has other text.
+    let counts = |column: usize| {
+        let cells = rows.iter().map(|row| row.get(column));
+        cells
+            .clone()
+            .all(|cell| cell.is_some_and(|value| value.fract() == 0.0))
+            && cells.is_sorted_by(|one, next| one < next)
+    };
+    let is_series = rows.len() > 2
+        && (0..rows[0].len()).any(counts)
+        && rows.iter().flatten().any(|value| value.fract() != 0.0);
+    let stem = stem_and_extension(path).0;
+    BTreeSet::from_iter((is_series && is_named_like_log(path)).then(|| stem.to_owned()))
+}
+
+/// The number in a cell such as `0.5`, `3/29` or `3.2G`, or 0 for a truth value.
+fn value_of(cell: &str) -> Option<f64> {
+    if is_among(&cell.to_ascii_lowercase(), "true false") {
+        return Some(0.0);
+    }
+    let first = cell.split('/').next()?;
+    let without_unit =
+        first.trim_end_matches(|letter: char| letter.is_ascii_alphabetic() || letter == '%');
+    first.parse().or_else(|_| without_unit.parse()).ok()
+}
+
 fn is_row(line: &str) -> bool {
     let has_fraction = line.contains('.') || line.contains(',') && line.contains(';');
     let mut cells = line.split(DELIMITERS);

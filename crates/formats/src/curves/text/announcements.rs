@@ -3,7 +3,7 @@
 use super::alone::Counter;
 use super::headings::BEST;
 use super::mentions::Mention;
-use super::{TextCurves, is_noise};
+use super::{TextCurves, best, is_noise};
 use crate::curves::names::{is_among, is_evaluation, parts};
 use crate::curves::series::BASELINE;
 use crate::curves::steps::Position;
@@ -59,6 +59,13 @@ impl TextCurves {
             }
             Some(Counter::Step(step)) => self.see_stated_step(Some(step)),
             _ => {}
+        }
+    }
+
+    /// The results after a line such as `loading the model of epoch 2` may be of that epoch.
+    pub(super) fn see_loaded_model(&mut self, line: &str) {
+        if let Some(epoch) = best::loaded_epoch(line).filter(|epoch| Some(*epoch) < self.epoch) {
+            self.best.set(Some(epoch));
         }
     }
 

@@ -1,13 +1,18 @@
 //! Recognizes the results that a program repeats below a line such as `Best epoch: 5`.
 
 use std::collections::HashSet;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::compiled;
 
 /// Bounds the memory. Later results are not recognized.
 const MAX_VALUES: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Best {
-    /// The earlier epoch that the last line with a counter called the best.
+    /// The earlier epoch that the last line with a counter called the best, or loaded.
     epoch: Option<i64>,
     /// The epoch that new results below that line were given.
     assumed: Option<i64>,
@@ -24,7 +29,7 @@ impl Best {
     pub(super) fn warning(&self) -> Option<String> {
         let (best, last) = self.epoch.zip(self.assumed)?;
         Some(format!(
-            "the results below the best epoch, {best}, are at the last, {last}; print the epoch beside them if they are of the best model"
+            "the results below the line about epoch {best} are at the last epoch, {last}; print the epoch beside them if they are of that model"
         ))
     }
 
@@ -50,6 +55,16 @@ impl Best {
         }
         best
     }
+}
+
+/// The epoch of the model that a line says is loaded.
+pub(super) fn loaded_epoch(line: &str) -> Option<i64> {
+    static LOADED: LazyLock<Regex> = LazyLock::new(|| {
+        compiled(
+            r"(?i-u)\b(?:(?:re)?load|restor|revert|roll\w* ?back|(?:us(?:e|ed|ing)|with) (?:\w+ ){0,2}(?:model|weights|checkpoint))(?u:.)*?(?:\b|_)epoch[ :=_-]*(\d+)",
+        )
+    });
+    LOADED.captures(line)?[1].parse().ok()
 }
 
 /// Whether a text ends with a label such as `best so far:`. After `new best:`, the values are also the current ones.

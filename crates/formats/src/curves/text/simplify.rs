@@ -336,6 +336,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
     let line = LINE_NUMBER.replace(line, "$1 | $2 |");
     let line = MODEL_FILE
         .replace_all(&line, "|")
+        .replace("round number", "round")
         .replace("time cost", "time")
         .replace("totally cost", "time");
     let line = ROUNDED_SHARE.replace_all(&line, with_exact_share);

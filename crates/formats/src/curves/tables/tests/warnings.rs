@@ -315,3 +315,18 @@ fn an_index_that_goes_on_through_the_folds_of_a_history_gets_a_warning() {
         assert_eq!(content.faults.contains_key("index"), is_warned);
     }
 }
+
+#[test]
+fn a_log_without_a_header_is_named_wherever_its_counter_is() {
+    for (path, row, is_named) in [
+        ("results.txt", "   N/29   3.2G   0.N5   640", true),
+        ("progress.csv", "0.N5,False,N,N000", true),
+        ("progress.csv", "0.N5,False,7", false),
+        ("progress.csv", "cat,N,0.N5", false),
+        ("points.csv", "0.N5,N", false),
+    ] {
+        let text = ["1", "2", "3"].map(|number| row.replace('N', number) + "\n");
+        let names = series_in(path, &text.concat());
+        assert_eq!(!names.is_empty(), is_named, "{path}: {row}");
+    }
+}

@@ -7,11 +7,11 @@ use regex::{Captures, Regex};
 use crate::curves::names::{is_result, parts};
 use crate::curves::text::{COUNTER, compiled};
 
-/// `train_step 5`, `cur_epoch: 5`, `epoch_idx=5`, `iters: 5` and `epoch(5)`.
+/// `train_step 5`, `cur_epoch: 5`, `epoch_idx=5`, `epoch loaded: 5`, `iters: 5` and `epoch(5)`.
 static OWN: LazyLock<Regex> = LazyLock::new(|| {
     compiled(concat!(
         r"(?-u)(^|[ \t|,;(\[])(?:(?:(?:i|cur|curr|current)_(epoch|step|iter|iteration|episode)|(?:train|grad|update|optim)_(step|iter)|(iter)s",
-        r"|(epoch|step|iter|episode)[_ ](?:idx|id|no\.?|num|number))[ :=]+(\d+)|(epoch|step|iter)\((\d+)\))([ \t|,;:/)\]])",
+        r"|(epoch|step|iter|episode)[_ ](?:idx|id|no\.?|num|number|loaded|restored|selected|evaluated|tested))[ :=]+(\d+)|(epoch|step|iter)\((\d+)\))([ \t|,;:/)\]])",
     ))
 });
 /// `n_episode` or `num_updates`, which are settings beside another counter or without a result.
@@ -109,7 +109,6 @@ static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("ç¬¬ ?([0-9]+) ?(?:è
 pub(super) fn plain(line: &str) -> String {
     let line = CHINESE
         .replace(&OF_R.replace(line, "$1"), "|epoch $1|")
-        .replace("round number", "round")
         .replace("epoche ", "epoch ");
     let line = STOPPED.replace(&line, |found: &Captures<'_>| {
         match parts(&found["start"]).any(is_result) {

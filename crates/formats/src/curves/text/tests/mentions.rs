@@ -108,6 +108,29 @@ fn a_remark_gives_the_epoch_that_no_other_line_prints() {
 }
 
 #[test]
+fn a_result_of_an_earlier_model_has_its_epoch_or_a_warning() {
+    let training = "epoch 1 acc 0.1\nepoch 2 acc 0.4\nepoch 3 acc 0.3\nepoch 4 acc 0.2\n";
+    for (end, step, warnings) in [
+        ("Epoch loaded: 2 - @", 2, 0),
+        ("train_logger - epoch_restored=2, @", 2, 0),
+        ("Epoch evaluated: 2 | @", 2, 0),
+        ("Loading best model from epoch 2\n@", 4, 1),
+        ("Loading model from epoch 2\n@", 4, 1),
+        ("=> loaded checkpoint 'a.pt' (epoch 2)\n@", 4, 1),
+        ("Using the weights of epoch 2\n@", 4, 1),
+        ("Testing with the model of epoch 2\n@", 4, 1),
+        ("Rolled back to epoch 2\n@", 4, 1),
+        ("Loading ckpt/epoch=2-step=80.ckpt\n@", 4, 1),
+        ("Loading model from epoch 4\n@", 4, 0),
+        ("Loading model from epoch 2\nepoch 5\n@", 5, 0),
+        ("No improvement since epoch 2\n@", 4, 0),
+    ] {
+        let lines = format!("{training}{}", end.replace('@', "val loss 0.5"));
+        assert_eq!(steps_of(&lines), (vec![step], warnings), "{end}");
+    }
+}
+
+#[test]
 fn the_final_result_of_a_second_training_has_its_own_curve() {
     let training = "epoch 1 loss 0.5\nepoch 2 loss 0.5\nmse: 0.25\n";
     let points = super::read(&training.repeat(2));
