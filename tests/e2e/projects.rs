@@ -16,6 +16,7 @@ mod node_results;
 mod own_files;
 mod parameters;
 mod places;
+mod plugins;
 mod probes;
 mod resuming;
 mod shadowing;

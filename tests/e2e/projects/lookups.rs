@@ -100,16 +100,20 @@ fn a_module_that_the_job_fails_to_import_is_named_however_its_name_came_about() 
     try: __import__(name)
     except ImportError: pass";
     let files = [
-        (".gitignore", "local.py\nunused.py\nwandb\n"),
+        (".gitignore", "local.py\nunused.py\nwandb\nsite_a\n"),
         ("t.py", script),
-        ("modules", "configs.default configs.local wandb"),
+        ("modules", "configs.default configs.local wandb site_a"),
+        ("site_a/__init__.py", ""),
         ("configs/default.py", ""),
         ("configs/local.py", ""),
         ("configs/unused.py", ""),
         ("wandb/debug.log", ""),
     ];
     let job = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]);
-    assert_eq!(advice(&node, &job.id), "--include configs/local.py");
+    assert_eq!(
+        advice(&node, &job.id),
+        "--include site_a --include configs/local.py"
+    );
 }
 
 #[test]

@@ -90,7 +90,8 @@ class _MissingModules:
 
         for directory in sys.path if path is None else path:
             if isinstance(directory, str):
-                os.path.lexists(os.path.join(directory, name.rpartition(".")[2] + ".py"))
+                for ending in (".py", ""):
+                    os.path.lexists(os.path.join(directory, name.rpartition(".")[2] + ending))
 
 
 def _write_whole_lines():

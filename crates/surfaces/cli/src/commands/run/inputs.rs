@@ -26,6 +26,7 @@ mod omitted;
 mod parameters;
 mod paths;
 mod patterns;
+mod plugins;
 mod probes;
 mod programs;
 mod python;

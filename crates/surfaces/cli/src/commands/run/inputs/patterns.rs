@@ -95,7 +95,9 @@ pub(super) fn entries_of(directory: &Path) -> impl Iterator<Item = PathBuf> + us
 /// Calls that list a directory, and the start of the pattern for what they find.
 const LISTINGS: [(&str, &str); 3] = [("listdir(", ""), ("scandir(", ""), ("os.walk(", "**/")];
 /// Calls of libraries that list a directory of samples.
-const LOADERS: [&str; 4] = [
+const LOADERS: [&str; 6] = [
+    "resources.contents(",
+    "resources import contents",
     "Folder(",
     "load_files(",
     "_from_directory(",

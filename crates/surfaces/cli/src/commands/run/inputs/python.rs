@@ -78,32 +78,6 @@ impl Scan<'_> {
         }
     }
 
-    /// Code that lists modules also imports the ignored ones of its packages.
-    pub(super) fn add_plugins(&mut self) {
-        let lists_modules = |file: &PathBuf| {
-            let text = super::source::source_of(file).1;
-            let has = |calls: [&str; 2]| calls.iter().any(|call| text.contains(call));
-            has(["iter_modules(", "walk_packages("])
-                || has(["import_module(", "__import__("]) && has(["listdir(", "glob("])
-        };
-        let packages = self
-            .files
-            .iter()
-            .filter(|file| file.ends_with("__init__.py"));
-        // What cannot be read is not named.
-        let entries = packages
-            .flat_map(|file| file.with_file_name("").read_dir())
-            .flatten()
-            .flatten();
-        let ignored = entries
-            .map(|entry| entry.path())
-            .filter(|path| super::source::extension(path) == "py" && !self.is_available(path));
-        let ignored = Vec::from_iter(ignored);
-        if !ignored.is_empty() && self.files.iter().any(lists_modules) {
-            self.read.extend(ignored);
-        }
-    }
-
     /// Notes the project's `.env` if a package may load it: a known one, or any if only that file has a variable that the code reads.
     pub(super) fn add_dotenv(&mut self) {
         let has_loader = DOTENV_PACKAGES
