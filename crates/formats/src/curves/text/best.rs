@@ -113,6 +113,7 @@ mod tests {
     fn a_group_of_best_values_does_not_get_the_names_of_current_ones() {
         for (rest, expected) in [
             ("| best so far: val acc 0.8", "best_val_acc@4=0.8"),
+            ("| lowest so far: loss 0.1", "lowest_loss@4=0.1"),
             ("| best: acc 0.8 | auc 0.7", "best_acc@4=0.8 auc@4=0.7"),
             ("| best (epoch 2): val acc 0.8", "best_val_acc@4=0.8"),
             ("| best so far: epoch 2, acc 0.8", "best_acc@4=0.8"),

@@ -15,6 +15,7 @@ pub(in crate::curves) fn normalized(line: &str) -> String {
             char::from_u32(u32::from(letter) - 0xFEE0).expect("that block mirrors ASCII")
         }
         '²' => '2',
+        '\u{2212}' => '-',
         '【' => '[',
         '】' => ']',
         _ => letter,

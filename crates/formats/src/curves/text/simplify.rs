@@ -30,6 +30,10 @@ static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
 static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./\\]*\btrain(?:er|ing)?(?:\.(?:py|log)\b(?::\d+)?|[ \]\[:|-]+info\b)")
 });
+/// Otherwise `far` would be the label of the results after `lowest so far:`.
+static RECORD: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(lowest|highest|min|minimum|max|maximum|mean|average|total) so far\b")
+});
 /// `- (Testing)` before the results.
 static LEADING_SPLIT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^([ \t*-]*)\(((?:train|val|test|eval|dev)[a-z]*)\)"));
@@ -360,8 +364,8 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
 
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
-    let line =
-        without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line)).replace('\u{2212}', "-");
+    let line = without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line));
+    let line = RECORD.replace_all(&line, "$1");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = line.replace(" sec(s)", " sec |");
     let line = line.trim_prefix("o "); // It is a bullet.

@@ -240,6 +240,7 @@ fn durations_settings_and_remarks_get_no_warning() {
         "epoch N loss 0.5\n*** Best Val Loss: 2.4N Best Test Loss: 3.0N Best epoch N",
         "python train.py --dice 0.N25 --top1 -1 'kl=0.N25' data/x loss=0.N",
         "Hits @3: 0.41N",
+        "epoch N mse 1.Ne\u{2212}03",
         "-------------Round number: N-------------\nAveraged Train Loss: 0.N",
         "epoch N loss 0.5\nEpoch loaded: N - test loss: 0.25",
         "Total time spent: 0.978N",
