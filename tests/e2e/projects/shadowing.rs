@@ -35,6 +35,36 @@ fn an_ignored_module_that_python_prefers_or_loads_unasked_is_named() {
 }
 
 #[test]
+fn an_ignored_copy_of_a_package_that_another_may_import_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "parser/\ntool/\ndatasets/\n"),
+        ("t.py", "print(1)"),
+        ("parser/__init__.py", "#"),
+        ("tool/__init__.py", "#"),
+        ("datasets/notes.txt", "#"),
+        ("../env/bin/python3", ""),
+        ("../env/lib/python3.12/site-packages/parser/__init__.py", ""),
+        (
+            "../env/lib/python3.12/site-packages/datasets/__init__.py",
+            "",
+        ),
+    ];
+    let root = checkout(&lab, &files);
+    let programs = root.with_file_name("env").join("bin");
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let said = ran(
+        &node,
+        &root,
+        "--env-mode none true t.py",
+        &[("PATH", &path)],
+    )
+    .said;
+    assert!(said.contains("`--include parser`"), "{said}");
+}
+
+#[test]
 fn a_program_that_hides_one_of_the_system_is_named() {
     let lab = Lab::new();
     let node = lab.one();

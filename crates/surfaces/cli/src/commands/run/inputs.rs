@@ -187,6 +187,7 @@ pub(super) fn named_by(
     scan.add_variables_of_interpreters();
     scan.add_dotenv();
     scan.add_plugins();
+    scan.add_copies_of_installed_modules();
     scan.add_appended_tables(&request.command);
     scan.add_ignored_samples();
     scan.add_files_below_computed_roots(&request.command);

@@ -1,9 +1,12 @@
-//! Ignored plug-ins. Code finds these in a listing and never looks for their paths, so the node cannot notice their absence.
+//! Ignored modules that no import in the code names: plug-ins, and copies of installed packages.
+//!
+//! No import fails without them, so the node cannot notice their absence.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use super::Scan;
-use super::patterns::entries_of;
+use super::patterns::{entries_of, paths_matching};
 use super::source::{extension, source_of};
 
 /// Hydra imports every module in a package of this name.
@@ -26,11 +29,33 @@ fn lists_modules(source: &str) -> bool {
 }
 
 fn is_module(path: &Path) -> bool {
-    extension(path) == "py"
-        || path.is_dir() && entries_of(path).any(|file| file.ends_with("__init__.py"))
+    extension(path) == "py" || path.join("__init__.py").is_file()
+}
+
+/// The directories of packages of the first Python on `PATH`.
+fn site_directories() -> Vec<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let programs = std::env::split_paths(&path).find(|place| place.join("python3").is_file());
+    programs.map_or_default(|place| paths_matching(&place, "../lib/python*/*-packages"))
 }
 
 impl Scan<'_> {
+    /// Python prefers a module beside the script to an installed one, also when another package imports it.
+    pub(super) fn add_copies_of_installed_modules(&mut self) {
+        let Some(script) = self.files.iter().find(|file| extension(file) == "py") else {
+            return;
+        };
+        let sites = site_directories();
+        let is_installed = |name: &OsStr| sites.iter().any(|site| site.join(name).exists());
+        let beside = script.parent().into_iter().flat_map(entries_of);
+        let copies = beside.filter(|path| {
+            !self.is_available(path)
+                && is_module(path)
+                && path.file_name().is_some_and(is_installed)
+        });
+        self.read.extend(Vec::from_iter(copies));
+    }
+
     pub(super) fn add_plugins(&mut self) {
         let sources = Vec::from_iter(self.files.iter().map(|file| source_of(file).1));
         let has_listing = sources.iter().any(|source| lists_modules(source));
