@@ -26,12 +26,17 @@ pub(super) enum Read {
     Complete(i64, Vec<(String, f64)>),
 }
 
+fn is_border(line: &str) -> bool {
+    line.len() >= 3 && line.bytes().all(|byte| byte == b'-')
+}
+
 /// The rows since the last border.
 #[derive(Debug, Default)]
 pub(super) struct Boxes {
-    follows_border: bool,
-    /// An earlier box was complete, so rows are part of one even without a border above them.
-    has_completed: bool,
+    /// The last border ended no box, and only rows have followed it or begun a box.
+    has_top_border: bool,
+    /// The names in the last complete box. Their rows are part of one even without a border above them.
+    known: Vec<String>,
     section: String,
     values: Vec<(String, f64)>,
 }
@@ -42,22 +47,45 @@ impl Boxes {
         !self.values.is_empty()
     }
 
+    /// The values of the rows without a border above them, if this line shows that none follows them either.
+    pub(super) fn take_strays(&mut self, line: &str) -> Vec<(String, f64)> {
+        if self.has_top_border || line.starts_with('|') || is_border(line) {
+            return Vec::new();
+        }
+        let values = std::mem::take(&mut self.values);
+        self.withheld(values)
+    }
+
+    /// The values whose rows were not also read as ordinary lines.
+    fn withheld(&self, mut values: Vec<(String, f64)>) -> Vec<(String, f64)> {
+        values.retain(|(name, _)| self.has_top_border || self.known.contains(name));
+        values
+    }
+
+    fn close(&mut self) -> Read {
+        let mut values = std::mem::take(&mut self.values);
+        let names = Vec::from_iter(values.iter().map(|(name, _)| name.clone()));
+        let is_top_border = names.is_empty();
+        let (at, column) = position(&values);
+        values.retain(|(name, _)| !name.eq_ignore_ascii_case(column));
+        let has_result = values
+            .iter()
+            .any(|(name, _)| is_result(&name.to_ascii_lowercase()));
+        let read = match at.step.or(at.epoch).filter(|_| has_result) {
+            Some(step) => {
+                self.known = names;
+                Read::Complete(step, values)
+            }
+            None => Read::Incomplete(self.withheld(values)),
+        };
+        self.section.clear();
+        self.has_top_border = is_top_border;
+        read
+    }
+
     pub(super) fn read(&mut self, line: &str) -> Read {
-        if line.len() >= 3 && line.bytes().all(|byte| byte == b'-') {
-            let mut values = std::mem::take(&mut self.values);
-            self.section.clear();
-            self.follows_border = true;
-            let (at, column) = position(&values);
-            values.retain(|(name, _)| !name.eq_ignore_ascii_case(column));
-            let has_result = values
-                .iter()
-                .any(|(name, _)| is_result(&name.to_ascii_lowercase()));
-            let step = at.step.or(at.epoch).filter(|_| has_result);
-            self.has_completed |= step.is_some();
-            return match step {
-                Some(step) => Read::Complete(step, values),
-                None => Read::Incomplete(values),
-            };
+        if is_border(line) {
+            return self.close();
         }
         let cells = line
             .strip_prefix('|')
@@ -65,12 +93,8 @@ impl Boxes {
         let row = cells.filter(|(name, value)| {
             !name.trim().contains(' ') && !value.trim().contains([' ', '|'])
         });
-        self.follows_border &= line.starts_with('|') || self.is_open();
-        let is_in_box = self.follows_border || self.has_completed;
+        self.has_top_border &= line.starts_with('|') || self.is_open();
         let Some((name, value)) = row else {
-            if !is_in_box && !line.starts_with('|') {
-                self.values.clear();
-            }
             return Read::Other;
         };
 
@@ -79,12 +103,14 @@ impl Boxes {
             self.section.clear();
         }
         let name = name.trim();
+        let full_name = format!("{}{name}", self.section);
+        let is_in_box = self.has_top_border || self.known.contains(&full_name);
         if name.ends_with('/') {
             name.clone_into(&mut self.section);
         } else if let Ok(value) = value.trim().parse()
             && self.values.len() < MAX_ROWS
         {
-            self.values.push((format!("{}{name}", self.section), value));
+            self.values.push((full_name, value));
         }
         // Until a border follows, the row may also be part of something else.
         if is_in_box { Read::Part } else { Read::Other }

@@ -186,6 +186,8 @@ impl TextCurves {
     }
 
     fn read_any(&mut self, line: &str) -> Vec<Scalar> {
+        let strays = self.boxes.take_strays(line);
+        self.unread.see_fields(&strays);
         let of_box = (!self.columns.claims(line)).then(|| self.boxes.read(line));
         match of_box.unwrap_or(Read::Other) {
             Read::Other => match self.columns.read(line) {
@@ -259,16 +261,13 @@ impl TextCurves {
         if let Some((epoch, total)) = counters.own.epoch.zip(counters.epochs) {
             self.jumps.see_epoch(epoch, total);
         }
-        let current = self.epoch;
+        let (current, before) = (self.epoch, self.position());
         let rest = self.headings.without_prefix(rest);
         let rest = self.headings.label_best(rest, counters.own, current);
         let scalars = self.read_results(&counters, &rest, is_of_keras(&lower));
         self.follows_result = !scalars.is_empty();
-        // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.
         if calls_best(&rest) {
-            self.epoch = self.epoch.max(current);
-            let is_earlier = |best: &i64| Some(*best) < current && !rest.contains("so far");
-            self.best.set(counters.own.epoch.filter(is_earlier));
+            self.see_best(counters.own, before, &rest);
         } else if has_counter {
             self.best.set(None);
         }
@@ -370,7 +369,7 @@ impl TextCurves {
             return Vec::new();
         }
 
-        if !has_counter && let Some(epoch) = self.best.repeated_by(&values, self.epoch) {
+        if !has_counter && let Some(epoch) = self.best.repeated_by(&values, self.position()) {
             words.insert(0, "best".to_owned());
             return self.add(&values, &words, Some(epoch));
         }

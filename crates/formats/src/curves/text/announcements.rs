@@ -64,8 +64,31 @@ impl TextCurves {
 
     /// The results after a line such as `loading the model of epoch 2` may be of that epoch.
     pub(super) fn see_loaded_model(&mut self, line: &str) {
-        if let Some(epoch) = best::loaded_epoch(line).filter(|epoch| Some(*epoch) < self.epoch) {
-            self.best.set(Some(epoch));
+        let Position { epoch, step, .. } = best::loaded(line).unwrap_or_default();
+        if epoch.is_some() && epoch < self.epoch {
+            self.best.set(epoch);
+        } else if step.is_some() && step < self.step {
+            self.best.set_step(step);
+        }
+    }
+
+    /// The same after `best epoch: 2`. `current` is the position before that line.
+    pub(super) fn see_best(&mut self, own: Position, current: Position, line: &str) {
+        // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.
+        self.epoch = self.epoch.max(current.epoch);
+        let earlier =
+            |best: Option<i64>, now| best.filter(|_| best < now && !line.contains("so far"));
+        self.best.set(earlier(own.epoch, current.epoch));
+        self.best
+            .set_step(earlier(own.step, current.step).filter(|_| own.epoch.is_none()));
+    }
+
+    /// The last epoch and step that were printed.
+    pub(super) fn position(&self) -> Position {
+        Position {
+            epoch: self.epoch,
+            step: self.step,
+            ..Position::default()
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::compiled;
+use crate::curves::steps::Position;
 
 /// Bounds the memory. Later results are not recognized.
 const MAX_VALUES: usize = 100_000;
@@ -16,6 +17,9 @@ pub(super) struct Best {
     epoch: Option<i64>,
     /// The epoch that new results below that line were given.
     assumed: Option<i64>,
+    /// The same two, if that line named a step.
+    step: Option<i64>,
+    assumed_step: Option<i64>,
     /// The epoch and the bits of each value.
     seen: HashSet<(i64, u64)>,
 }
@@ -23,13 +27,20 @@ pub(super) struct Best {
 impl Best {
     pub(super) const fn set(&mut self, epoch: Option<i64>) {
         (self.epoch, self.assumed) = (epoch, None);
+        self.set_step(None);
+    }
+
+    pub(super) const fn set_step(&mut self, step: Option<i64>) {
+        (self.step, self.assumed_step) = (step, None);
     }
 
     /// A final test may be of the best model or of the last.
     pub(super) fn warning(&self) -> Option<String> {
-        let (best, last) = self.epoch.zip(self.assumed)?;
+        let by_epoch = Some("epoch").zip(self.epoch.zip(self.assumed));
+        let by_step = Some("step").zip(self.step.zip(self.assumed_step));
+        let (unit, (best, last)) = by_epoch.or(by_step)?;
         Some(format!(
-            "the results below the line about epoch {best} are at the last epoch, {last}; print the epoch beside them if they are of that model"
+            "the results below the line about {unit} {best} are at the last {unit}, {last}; print the {unit} beside them if they are of that model"
         ))
     }
 
@@ -37,8 +48,9 @@ impl Best {
     pub(super) fn repeated_by(
         &mut self,
         values: &[(String, f64)],
-        epoch: Option<i64>,
+        Position { epoch, step, .. }: Position,
     ) -> Option<i64> {
+        self.assumed_step = self.assumed_step.or(step);
         let at = |epoch: i64| {
             values
                 .iter()
@@ -57,14 +69,20 @@ impl Best {
     }
 }
 
-/// The epoch of the model that a line says is loaded.
-pub(super) fn loaded_epoch(line: &str) -> Option<i64> {
+/// The epoch or step of the model that a line says is loaded.
+pub(super) fn loaded(line: &str) -> Option<Position> {
     static LOADED: LazyLock<Regex> = LazyLock::new(|| {
         compiled(
-            r"(?i-u)\b(?:(?:re)?load|restor|revert|roll\w* ?back|(?:us(?:e|ed|ing)|with) (?:\w+ ){0,2}(?:model|weights|checkpoint))(?u:.)*?(?:\b|_)epoch[ :=_-]*(\d+)",
+            r"(?i-u)\b(?:(?:re)?load|restor|revert|roll\w* ?back|(?:us(?:e|ed|ing)|with) (?:\w+ ){0,2}(?:model|weights|checkpoint))(?u:.)*?(?:\b|_)(?:epoch[ :=_-]*(\d+)|(?:(?:step|iter|iteration)[ :=_-]*|(?:checkpoint|ckpt)[_-])(\d+))",
         )
     });
-    LOADED.captures(line)?[1].parse().ok()
+    let found = LOADED.captures(line)?;
+    let [epoch, step] = [1, 2].map(|group| found.get(group)?.as_str().parse().ok());
+    Some(Position {
+        epoch,
+        step,
+        ..Position::default()
+    })
 }
 
 /// Whether a text ends with a label such as `best so far:`. After `new best:`, the values are also the current ones.
@@ -114,6 +132,7 @@ mod tests {
         for (rest, expected) in [
             ("| best so far: val acc 0.8", "best_val_acc@4=0.8"),
             ("| lowest so far: loss 0.1", "lowest_loss@4=0.1"),
+            ("| worst so far: loss 0.9", "worst_loss@4=0.9"),
             ("| best: acc 0.8 | auc 0.7", "best_acc@4=0.8 auc@4=0.7"),
             ("| best (epoch 2): val acc 0.8", "best_val_acc@4=0.8"),
             ("| best so far: epoch 2, acc 0.8", "best_acc@4=0.8"),

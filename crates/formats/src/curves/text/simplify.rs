@@ -30,10 +30,9 @@ static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
 static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./\\]*\btrain(?:er|ing)?(?:\.(?:py|log)\b(?::\d+)?|[ \]\[:|-]+info\b)")
 });
-/// Otherwise `far` would be the label of the results after `lowest so far:`.
-static RECORD: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b(lowest|highest|min|minimum|max|maximum|mean|average|total) so far\b")
-});
+/// Otherwise `far` would be the label of the results after `lowest so far:`. After `best`, it shows that the training goes on.
+static RECORD: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(best(?: [a-z]+)? so far)\b| so far\b"));
 /// `- (Testing)` before the results.
 static LEADING_SPLIT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^([ \t*-]*)\(((?:train|val|test|eval|dev)[a-z]*)\)"));

@@ -167,11 +167,16 @@ fn is_incidental(before: &str, number: &str, after: &str, has_name: bool) -> boo
 fn is_progress(before: &str, after: &str) -> bool {
     const DOING: &str = "downloading uploading loading processing extracting converting writing copying installing \
         building generating preparing parsing caching scanning indexing fetching receiving resolving compressing unpacking";
+    const OBJECTS: &str = "data dataset file files image images model weights checkpoint shard shards split objects deltas progress";
     const DONE: &str = "download downloaded uploaded loaded processed complete completed done finished deflated stored";
     let mut neighbors = parts(before).last().into_iter().chain(parts(after).next());
     let field = before.trim_end_matches([' ', ':', '=', '|']);
     let field = field.rsplit([',', ';', ':', '|', ']']).next();
-    let verb = field.and_then(|field| parts(field).next());
+    // In `parsing UAS`, the verb names a task.
+    let is_object = |word: &str| word.contains(['.', '/', '_']) || is_among(word, OBJECTS);
+    let mut words = field.unwrap_or_default().split_whitespace();
+    let verb = words.next().and_then(|word| parts(word).next());
+    let verb = verb.filter(|_| words.last().is_none_or(is_object));
     after.trim_prefix(' ').starts_with('%')
         && (after.starts_with("%[")
             || after.ends_with("), done.")

@@ -110,6 +110,8 @@ const UNREAD: &[(&str, &str)] = &[
     ("Loading took long; purity 5N.5%", "52.5"),
     ("After loading: exact match: 5N.5%", "52.5"),
     ("Dependency parsing UAS: 5N.5%", "52.5"),
+    ("Parsing UAS: 5N.5%", "52.5"),
+    ("Building coverage: 5N.5%", "52.5"),
     ("loss 0.5\nExact match: 57.5%", "57.5"),
     ("Rank-1  : 5N.5%", "52.5"),
     ("Linear probe: 142N/5000 = 28.N%", "28.2"),
@@ -206,6 +208,22 @@ fn a_box_needs_no_top_border() {
         let points = Vec::from_iter(points.iter().map(|(one, _)| (one.step, one.value)));
         assert_eq!(points, [(1, 0.1), (2, 0.2)], "{form}");
         assert_eq!(metrics.take_warnings(), [""; 0], "{form}");
+    }
+}
+
+#[test]
+fn a_row_outside_a_box_joins_none_and_gets_a_warning() {
+    let rows = "| step | N |\n| loss | 0.N |\n-----";
+    for form in [
+        format!("{rows}\n| purity | 0.7N |\nsaved"),
+        format!("{rows}\nsaved\n| purity | 0.7N |\nsaved"),
+        format!("-----\n{rows}\nsaved\n| purity | 0.7N |"),
+    ] {
+        let mut metrics = read_twice(&form);
+        let points = metrics.take(u64::MAX);
+        let points = Vec::from_iter(points.iter().map(|(one, _)| (one.step, one.value)));
+        assert_eq!(points, [(1, 0.1), (2, 0.2)], "{form}");
+        assert_eq!(metrics.take_warnings().len(), 1, "{form}");
     }
 }
 

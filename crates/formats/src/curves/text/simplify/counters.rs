@@ -11,7 +11,7 @@ use crate::curves::text::{COUNTER, compiled};
 static OWN: LazyLock<Regex> = LazyLock::new(|| {
     compiled(concat!(
         r"(?-u)(^|[ \t|,;(\[])(?:(?:(?:i|cur|curr|current)_(epoch|step|iter|iteration|episode)|(?:train|grad|update|optim)_(step|iter)|(iter)s",
-        r"|(epoch|step|iter|episode)[_ ](?:idx|id|no\.?|num|number|loaded|restored|selected|evaluated|tested))[ :=]+(\d+)|(epoch|step|iter)\((\d+)\))([ \t|,;:/)\]])",
+        r"|(epoch|step|iter|episode)[_ ](?:idx|id|no\.?|num|number|loaded|restored|selected|evaluated|tested|used|chosen|picked|kept|reloaded))[ :=]+(\d+)|(epoch|step|iter)\((\d+)\))([ \t|,;:/)\]])",
     ))
 });
 /// `n_episode` or `num_updates`, which are settings beside another counter or without a result.

@@ -114,6 +114,8 @@ fn a_result_of_an_earlier_model_has_its_epoch_or_a_warning() {
         ("Epoch loaded: 2 - @", 2, 0),
         ("train_logger - epoch_restored=2, @", 2, 0),
         ("Epoch evaluated: 2 | @", 2, 0),
+        ("Epoch used: 2 - @", 2, 0),
+        ("Epoch chosen: 2 - @", 2, 0),
         ("Loading best model from epoch 2\n@", 4, 1),
         ("Loading model from epoch 2\n@", 4, 1),
         ("=> loaded checkpoint 'a.pt' (epoch 2)\n@", 4, 1),
@@ -127,6 +129,23 @@ fn a_result_of_an_earlier_model_has_its_epoch_or_a_warning() {
     ] {
         let lines = format!("{training}{}", end.replace('@', "val loss 0.5"));
         assert_eq!(steps_of(&lines), (vec![step], warnings), "{end}");
+    }
+}
+
+#[test]
+fn a_result_after_loading_an_earlier_step_has_a_warning() {
+    let training = "step 100 acc 0.1\nstep 200 acc 0.4\nstep 300 acc 0.3\n";
+    for (line, step, warnings) in [
+        ("Loading checkpoint from step 200", 300, 1),
+        ("Restored the weights of iteration 200", 300, 1),
+        ("Loading out/checkpoint-200", 300, 1),
+        ("Loading ckpt/model_step_200.pt", 300, 1),
+        ("Best step: 200", 300, 1),
+        ("Loading checkpoint from step 300", 300, 0),
+        ("Loading checkpoint from step 200\nstep 400 acc 0.5", 400, 0),
+    ] {
+        let lines = format!("{training}{line}\nval loss 0.5");
+        assert_eq!(steps_of(&lines), (vec![step], warnings), "{line}");
     }
 }
 
