@@ -32,7 +32,7 @@ use crate::capture::{Blob, Content};
 use crate::error::Error;
 
 pub(crate) use active::{
-    Active, activation_warning, inactive_warning, managed_python, outside_warning,
+    Active, activation_warning, inactive_warning, managed_python, outside_warning, own_python,
     second_python_warning, uncertain_warning,
 };
 pub(crate) use describe::python_for;

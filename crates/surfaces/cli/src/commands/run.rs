@@ -28,7 +28,7 @@ use hyper::header::HeaderValue;
 use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, attach};
 use crate::capture::{Capture, CaptureOptions, capture};
 use crate::client::{Client, Request, header_value, parse};
-use crate::environment::{Active, Mode, active_python};
+use crate::environment::{Active, Mode, active_python, own_python};
 use crate::error::Error;
 use crate::inside::need_terminal;
 use crate::output::amounts::plain;
@@ -79,6 +79,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         managed.or_else(|| Active::find(&code.root, &code.working_directory, &arguments.command))
     });
     let link = active.as_ref().and_then(|active| active.link.clone());
+    let python = own_python(active.as_ref());
     let environment =
         packages::store_environment(&arguments, (source.as_ref(), active), session).await?;
     let mut request = request::request(&arguments, options, source.as_ref(), environment.as_ref());
@@ -94,7 +95,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
         let libraries = environment.map(|found| found.libraries).unwrap_or_default();
-        let named = inputs::named_by(&request, code, &libraries, values);
+        let named = inputs::named_by(&request, code, (python.as_deref(), &libraries), values);
         if let Some(note) = thread_note(&request, &named.imported) {
             session.terminal.note(&plain(&note));
         }

@@ -97,6 +97,13 @@ impl Active {
     }
 }
 
+/// The Python that runs the code here.
+pub(crate) fn own_python(active: Option<&Active>) -> Option<PathBuf> {
+    active
+        .map(|active| active.python.clone())
+        .or_else(shells_python)
+}
+
 /// The first Python on the shell's `PATH`.
 fn shells_python() -> Option<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH")?)

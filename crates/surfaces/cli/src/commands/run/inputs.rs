@@ -157,7 +157,7 @@ fn has_installed_packages(directory: &Path) -> bool {
 pub(super) fn named_by(
     request: &SubmitRequest,
     code: &Capture,
-    libraries: &[Library],
+    (python, libraries): (Option<&Path>, &[Library]),
     sweep: &str,
 ) -> Named {
     let mut scan = Scan::new(request, code, libraries);
@@ -187,7 +187,7 @@ pub(super) fn named_by(
     scan.add_variables_of_interpreters();
     scan.add_dotenv();
     scan.add_plugins();
-    scan.add_copies_of_installed_modules();
+    scan.add_copies_of_installed_modules(python);
     scan.add_appended_tables(&request.command);
     scan.add_ignored_samples();
     scan.add_files_below_computed_roots(&request.command);

@@ -32,20 +32,14 @@ fn is_module(path: &Path) -> bool {
     extension(path) == "py" || path.join("__init__.py").is_file()
 }
 
-/// The directories of packages of the first Python on `PATH`.
-fn site_directories() -> Vec<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let programs = std::env::split_paths(&path).find(|place| place.join("python3").is_file());
-    programs.map_or_default(|place| paths_matching(&place, "../lib/python*/*-packages"))
-}
-
 impl Scan<'_> {
     /// Python prefers a module beside the script to an installed one, also when another package imports it.
-    pub(super) fn add_copies_of_installed_modules(&mut self) {
+    pub(super) fn add_copies_of_installed_modules(&mut self, python: Option<&Path>) {
         let Some(script) = self.files.iter().find(|file| extension(file) == "py") else {
             return;
         };
-        let sites = site_directories();
+        let sites =
+            python.map_or_default(|path| paths_matching(path, "../../lib/python*/*-packages"));
         let is_installed = |name: &OsStr| sites.iter().any(|site| site.join(name).exists());
         let beside = script.parent().into_iter().flat_map(entries_of);
         let copies = beside.filter(|path| {
