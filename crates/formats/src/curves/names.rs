@@ -144,7 +144,8 @@ pub(super) fn may_have_unknown_result(line: &[u8]) -> bool {
 pub(super) fn is_split(word: &str) -> bool {
     is_among(
         word,
-        "train training val vali valid validation validate validating test testing eval evaluation evaluating dev",
+        "train training val vali valid validation validate validating test testing eval evaluation evaluating dev \
+        holdout heldout trainset valset validset testset devset",
     )
 }
 

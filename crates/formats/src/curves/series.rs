@@ -111,6 +111,7 @@ impl Curves {
             .chain(counted)
             .chain(restart)
             .chain(self.group_warning())
+            .chain(self.label_warning())
             .chain(self.scatter_warning())
             .chain(self.time_warning())
             .chain(self.gap_warning())
@@ -198,6 +199,35 @@ impl Curves {
         Some(format!(
             "the metric {name} is only that of `{group:.80}`; others are in {:.200}{likewise}{more:.200}",
             others.join(", ")
+        ))
+    }
+
+    /// A name stays plain if no earlier kind of line has it, even beside one such as `target/acc`.
+    fn label_warning(&self) -> Option<String> {
+        let mut labels = BTreeMap::new();
+        for ((name, words), curve) in &self.curves {
+            let label = curve
+                .tag
+                .strip_suffix(name)
+                .and_then(|start| start.strip_suffix('/'));
+            let is_telling =
+                |word: &str| !is_among(word, ORDINARY) && words.iter().any(|own| own == word);
+            labels.extend(
+                label
+                    .filter(|label| label.split('_').any(is_telling))
+                    .map(|label| (words, label)),
+            );
+        }
+        let plain = self.curves.iter().filter(|((name, _), curve)| {
+            curve.tag == *name
+                && is_result(name)
+                && !name.contains('_')
+                && !self.grouped.contains_key(name)
+        });
+        let mut labelled = plain.filter_map(|((name, words), _)| Some((name, *labels.get(words)?)));
+        let (name, label) = labelled.next()?;
+        Some(format!(
+            "the metric {name} is that of `{label}`, although its name does not say so"
         ))
     }
 
@@ -310,7 +340,7 @@ impl Curves {
         if let Some(word) = words
             .iter()
             .find(|word| !is_among(word, "new save saved saving"))
-            .filter(|word| ["best", "initial", BASELINE].contains(&word.as_str()))
+            .filter(|word| *word == BASELINE || is_among(word, "best initial external ood unseen"))
             && !name.contains(word.as_str())
             && !self.has(name)
         {

@@ -173,7 +173,7 @@ impl TextCurves {
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
             .chain(self.units.warnings())
-            .chain(self.inherited.warning())
+            .chain(self.inherited.warnings())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {

@@ -1,9 +1,13 @@
 //! Lines without results that announce an epoch or an evaluation.
 
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
 use super::alone::Counter;
 use super::headings::BEST;
 use super::mentions::Mention;
-use super::{TextCurves, best, is_noise};
+use super::{TextCurves, best, compiled, is_noise};
 use crate::curves::names::{is_among, is_evaluation, parts};
 use crate::curves::series::BASELINE;
 use crate::curves::steps::Position;
@@ -21,8 +25,30 @@ fn prefix_of_heading<'a>(line: &'a str, split: &str) -> Option<&'a str> {
     line.strip_suffix(messages.last()?)
 }
 
-/// A heading in Chinese, with its split in English.
+/// A line in Chinese, with its splits in English.
 pub(super) fn translated(line: String) -> String {
+    static BEFORE_NAME: LazyLock<Regex> = LazyLock::new(|| {
+        compiled("(?:(测试)|(验证)|训练)集?(?:上的?)?(?: ?(?:平均|准确率|精度|损失))*(:?) *([a-z])")
+    });
+    if line.is_ascii() {
+        return line;
+    }
+    let in_english = |found: &Captures<'_>| {
+        let split = match (found.get(1), found.get(2)) {
+            (Some(_), _) => "test",
+            (_, Some(_)) => "val",
+            _ => "train",
+        };
+        format!(" {split}{} {}", &found[3], &found[4])
+    };
+    let indented = line.starts_with(' ');
+    let line = BEFORE_NAME.replace_all(&line, in_english);
+    let line = if indented {
+        &line
+    } else {
+        line.trim_prefix(' ')
+    }
+    .to_owned();
     let is_heading =
         line.trim_end().ends_with(':') && !line.contains('.') && !super::COUNTER.is_match(&line);
     let split = [("测试", "test"), ("验证", "validation")]

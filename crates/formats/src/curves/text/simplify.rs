@@ -26,6 +26,9 @@ static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b((?:debug|info|success|warning)[ |\]\[-]+[a-z_][\w.]*):([a-z_<][\w>]*):\d+(?: +[-|]|[\]:])",
     )
 });
+/// The same in the prefix of glog, as in `solver.cpp:228]`.
+static SOURCE_LINE: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\w\.(?:cpp|cc|cu|py)):\d+\]"));
 /// The name of a logger or its file, which does not show that a line is about training.
 static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./\\]*\btrain(?:er|ing)?(?:\.(?:py|log)\b(?::\d+)?|[ \]\[:|-]+info\b)")
@@ -147,10 +150,10 @@ static OF_PREVIOUS: LazyLock<Regex> = LazyLock::new(|| {
         r"[(\[](?:prev|previous|prior|last) (?:epoch|step|iter|iteration)(?: [0-9]+)?[:,] *[a-z][^)\]]*[)\]]",
     )
 });
-/// The name of a run, or a setting, as in `run=dev`, `test_run_3`, `dev=cpu` and `val every 5`.
+/// The name of a run, or a setting, as in `run=dev`, `test_run_3`, `dev=cpu`, `holdout=0.2` and `val every 5`.
 static RUN_NAME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b|\b(?:model|run)[ :=]+(?:test|dev|val|eval)[_-]v?\d+\b|\bdev ?[:=] ?(?:cuda|cpu|mps|gpu)(?::\d+)?|\b(?:test|val|eval)[a-z]*[ _](?:every|interval|freq)[ :=]+\d+\b",
+        r"(?-u)\b(?:run|exp|experiment|name|env|branch|job|project)(?:_name|_id)?=[a-z][\w-]*|\b(?:test|dev|val|eval)[_-](?:run|exp|job)(?:[_-]?\d+)?\b|\b(?:model|run)[ :=]+(?:test|dev|val|eval)[_-]v?\d+\b|\bdev ?[:=] ?(?:cuda|cpu|mps|gpu)(?::\d+)?|\b(?:test|val|eval)[a-z]*[ _](?:every|interval|freq)[ :=]+\d+\b|\bholdout=0?\.\d\d?\b",
     )
 });
 /// `time per step 12`, `loss per epoch: 0.5` and `loss per 100 training steps: 0.5`.
@@ -337,6 +340,7 @@ pub(in crate::curves) fn without_remarks(line: &str) -> String {
 /// Removes times of day, line numbers, deviations and the names of model files, and writes numbers plainly.
 pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
     let line = LINE_NUMBER.replace(line, "$1 | $2 |");
+    let line = SOURCE_LINE.replace(&line, "$1]");
     let line = MODEL_FILE
         .replace_all(&line, "|")
         .replace("round number", "round")

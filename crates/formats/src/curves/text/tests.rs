@@ -2,6 +2,7 @@ mod alone;
 mod counts;
 mod first_values;
 mod ignored;
+mod labels;
 mod mentions;
 mod names;
 mod phrasings;

@@ -212,6 +212,13 @@ fn a_box_needs_no_top_border() {
 }
 
 #[test]
+fn the_line_number_in_a_prefix_of_glog_gets_no_warning() {
+    let form = "I0101 10:00:0N.1 77 solver.cpp:228] Iteration N0, loss = 0.N\n\
+        I0101 10:00:0N.2 77 sgd_solver.cpp:106] Iteration N0, lr = 0.0007";
+    assert_eq!(warnings(form), [""; 0]);
+}
+
+#[test]
 fn a_row_outside_a_box_joins_none_and_gets_a_warning() {
     let rows = "| step | N |\n| loss | 0.N |\n-----";
     for form in [

@@ -99,6 +99,13 @@ static STOPPED: LazyLock<Regex> = LazyLock::new(|| {
 static AFTER_SPLIT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^(train|val|valid|validation|test) (\d+), (loss ?:)"));
 
+/// ESPnet's `3epoch results:` and `3epoch:train:1-50batch:`.
+static OF_ESPNET: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(^| )(\d+)epoch(?: results)?:(?:([a-z]+):\d+-(\d+)(batch):)?")
+});
+/// Marian's `ep. 1 : up. 500 :`.
+static OF_MARIAN: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)\bep\. (\d+) : up\. (\d+) :"));
+
 /// A string as R prints it.
 static OF_R: LazyLock<Regex> = LazyLock::new(|| compiled(r#"^\[1\] "(.*)"$"#));
 
@@ -120,6 +127,8 @@ pub(super) fn plain(line: &str) -> String {
         true => OUTER.replace_all(&line, "$1 $2 "),
         false => line.as_ref().into(),
     };
+    let line = OF_ESPNET.replace(&line, "${1}epoch $2 $5 $4 | $3");
+    let line = OF_MARIAN.replace(&line, "epoch $1 global step $2 |");
     let line = OF_OTHERS.replace_all(&line, "|");
     let line = BEFORE_FIRST.replace(&line, "[initial]");
     let line = IT_AFTER_EPOCH.replace(&line, "${1}iter $2");

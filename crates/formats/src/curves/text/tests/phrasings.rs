@@ -225,8 +225,8 @@ fn remarks_and_units_leave_a_value_as_it_is() {
             "loss@3=0.5 acc@3=0.9 auc@3=0.7",
         ),
         (
-            "训练 loss: 0.5\nepoch 3 验证 loss: 0.75",
-            "loss@3=0.5 验证/loss@3=0.75",
+            "학습 loss: 0.5\nepoch 3 검증 loss: 0.75",
+            "loss@3=0.5 검증/loss@3=0.75",
         ),
     ] {
         assert_eq!(read(&format!("epoch 3 {line}")), expected, "{line}");

@@ -4,7 +4,7 @@ use super::{OF_OPTIMIZER, PROSE, best, is_noise, telling_words};
 use crate::curves::names::{is_among, is_result, is_split, parts};
 
 /// Less common names for a part of the data.
-const OTHER_DATA: &str = "tr trn trainset va vld valset te tst testset devset cv oof oob ood heldout held holdout external unseen";
+const OTHER_DATA: &str = "tr trn va vld te tst cv oof oob ood held external unseen";
 
 /// Before a split, these do not describe the results after its first.
 const OF_ONE_RESULT: &str =
