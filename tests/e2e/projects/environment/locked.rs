@@ -52,8 +52,10 @@ fn poetry_run_names_the_environment_and_needs_no_poetry_on_the_node() {
     let tools = root.join("../tools");
     std::fs::set_permissions(tools.join("poetry"), std::fs::Permissions::from_mode(0o755)).unwrap();
 
-    // The shell's Python has the package too, and Poetry does not use that one.
-    let of_shell = super::further_environment(&index, &lab.path().join("other"));
+    // The shell's Python has another version, and Poetry does not use that one.
+    let other = lab.path().join("other");
+    let of_shell = super::further_environment(&index, &other);
+    super::install(&other, &["--index-url", &index.url, "tiny==2.0"]);
     let path = format!("{}:{of_shell}", tools.display());
     let job = ran(&node, &root, "poetry run python t.py", &[("PATH", &path)]);
     assert_eq!(job.log, "with 1.0\n", "{}", job.said);

@@ -75,7 +75,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         .as_ref()
         .filter(|_| arguments.packages.mode != Mode::None && !is_in_image);
     let active = active.and_then(|code| {
-        let managed = managed.and_then(|python| Active::of(python, &code.root, true));
+        let managed = managed.and_then(|python| Active::managed(python, &code.root));
         managed.or_else(|| Active::find(&code.root, &code.working_directory, &arguments.command))
     });
     let link = active.as_ref().and_then(|active| active.link.clone());

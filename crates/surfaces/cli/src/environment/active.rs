@@ -43,6 +43,8 @@ pub(crate) struct Active {
     is_own: bool,
     /// The command, or a shell script that it names, starts Python.
     pub(super) is_started: bool,
+    /// Poetry or Pipenv starts the whole command in it.
+    is_managed: bool,
     /// Its path from the root of the code, if the command or its script names it.
     pub(crate) link: Option<String>,
 }
@@ -72,6 +74,7 @@ impl Active {
                 python: root.join(&path).join("bin/python"),
                 is_own: true,
                 is_started,
+                is_managed: false,
                 link: Some(path),
             });
         }
@@ -83,7 +86,7 @@ impl Active {
     }
 
     /// The environment that has this interpreter, if any.
-    pub(crate) fn of(python: PathBuf, root: &Path, is_started: bool) -> Option<Self> {
+    pub(super) fn of(python: PathBuf, root: &Path, is_started: bool) -> Option<Self> {
         let prefix = python.parent()?.parent()?;
         let is_own = prefix
             .canonicalize()
@@ -92,7 +95,16 @@ impl Active {
             python,
             is_own,
             is_started,
+            is_managed: false,
             link: None,
+        })
+    }
+
+    /// That of a leading `poetry run` or `pipenv run`.
+    pub(crate) fn managed(python: PathBuf, root: &Path) -> Option<Self> {
+        Some(Self {
+            is_managed: true,
+            ..Self::of(python, root, true)?
         })
     }
 }

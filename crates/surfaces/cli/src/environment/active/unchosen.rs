@@ -65,9 +65,9 @@ fn uses_shell_python(text: &str, code: &Code) -> bool {
     let is_on_path =
         |python: &Path| std::env::split_paths(&path).any(|place| python.parent() == Some(&place));
     // One that the command names has a warning of its own.
-    if (code.active.as_ref())
-        .is_some_and(|active| active.link.is_some() || is_on_path(&active.python))
-    {
+    if (code.active.as_ref()).is_some_and(|active| {
+        active.link.is_some() || active.is_managed || is_on_path(&active.python)
+    }) {
         return false;
     }
 
