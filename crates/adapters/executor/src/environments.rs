@@ -126,6 +126,8 @@ pub(crate) struct Environments {
     flights: Mutex<BTreeMap<String, Flight>>,
     /// Builds begun so far.
     builds: AtomicU64,
+    /// Bytes of the packages that were downloaded from an index.
+    downloaded: AtomicU64,
     /// Keys that attempts on this node name, with how many do.
     pins: Mutex<BTreeMap<String, usize>>,
     /// Descriptions with a fallback whose builds have failed: when, and why.
@@ -195,6 +197,7 @@ impl Environments {
             settings: OnceCell::new(),
             flights: Mutex::default(),
             builds: AtomicU64::new(0),
+            downloaded: AtomicU64::new(0),
             pins: Mutex::default(),
             failures: Mutex::default(),
         }

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use tokio::io::{
@@ -72,6 +73,8 @@ pub(super) async fn build(
     let started = Instant::now();
     let limit = environments.config.time_limit;
     let work = built(environments, job, journal, cancel, started);
+    let downloaded = || environments.downloaded.load(Ordering::Relaxed);
+    let earlier = downloaded();
     let progress = async {
         for intervals in (1..4).chain(std::iter::repeat(4)) {
             tokio::time::sleep(PROGRESS_INTERVAL * intervals).await;
@@ -79,8 +82,9 @@ pub(super) async fn build(
             let written =
                 tokio::task::spawn_blocking(move || super::disk_use::bytes_below(place)).await;
             journal.say(format!(
-                "environment: still resolving, downloading or installing after {} s, using {} MiB of disk with downloads and temporary files",
+                "environment: still resolving, downloading or installing after {} s; the node has downloaded {} MiB of packages meanwhile, and the build uses {} MiB of disk",
                 started.elapsed().as_secs(),
+                (downloaded() - earlier) >> 20,
                 written.unwrap_or(0) >> 20
             ));
         }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::{Output, Stdio};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -101,7 +102,10 @@ impl Environments {
         let settings = self.index_settings(host).await?;
         let words = ["file", url, &path.to_string_lossy()].map(str::to_owned);
         let output = read_index(host, &settings, &words, FILE_PATIENCE).await?;
-        succeeded(output).map(drop)
+        succeeded(output)?;
+        let bytes = path.metadata().map_or(0, |file| file.len());
+        self.downloaded.fetch_add(bytes, Ordering::Relaxed);
+        Ok(())
     }
 
     /// The settings of the node's process and of pip, kept for as long as it runs.
