@@ -99,7 +99,7 @@ static STOPPED: LazyLock<Regex> = LazyLock::new(|| {
 static AFTER_SPLIT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^(train|val|valid|validation|test) (\d+), (loss ?:)"));
 
-/// ESPnet's `3epoch results:` and `3epoch:train:1-50batch:`.
+/// `ESPnet`'s `3epoch results:` and `3epoch:train:1-50batch:`.
 static OF_ESPNET: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(^| )(\d+)epoch(?: results)?:(?:([a-z]+):\d+-(\d+)(batch):)?")
 });
