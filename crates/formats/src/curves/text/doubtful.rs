@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::{COUNTER, compiled, is_noise};
-use crate::curves::names::{is_among, is_split};
+use crate::curves::names::{is_among, is_evaluation, is_split, parts};
 use crate::curves::steps::Position;
 use crate::events::Scalar;
 
@@ -51,7 +51,23 @@ fn is_plainly_named(line: &str, own: Position) -> bool {
     !is_qualified(line, own) && plain.count() > usize::from(own.epoch.is_some())
 }
 
+fn is_of_evaluation(name: &str) -> bool {
+    parts(name).any(is_evaluation)
+}
+
 impl DoubtfulCounters {
+    /// Whether training has counters, and none of them has this total.
+    fn differs_from_training(&self, total: Option<i64>) -> bool {
+        let of_training = self
+            .by_curve
+            .iter()
+            .filter(|(name, _)| !is_of_evaluation(name));
+        let mut totals = of_training
+            .map(|(_, counter)| counter.last.total)
+            .peekable();
+        totals.peek().is_some() && totals.all(|other| other != total)
+    }
+
     /// `line` is simplified, has the counters `own`, and gave `point`. `epoch` is the current one.
     pub(super) fn see(&mut self, line: &str, own: Position, epoch: Option<i64>, point: &Scalar) {
         // A finished count is no part of the step, unless unfinished ones precede it.
@@ -61,6 +77,7 @@ impl DoubtfulCounters {
             return;
         }
         let now = Position { epoch, ..own };
+        let is_own_count = is_of_evaluation(&point.tag) && self.differs_from_training(own.total);
         let counter = self.by_curve.entry(point.tag.clone()).or_insert(Counter {
             last: now,
             counts_batches: false,
@@ -68,9 +85,10 @@ impl DoubtfulCounters {
         });
         let last = std::mem::replace(&mut counter.last, now);
         counter.counts_batches |= last.epoch == epoch && last.step != now.step
-            || now.step == Some(0) && !is_qualified(line, own);
+            || now.step == Some(0) && !is_qualified(line, own) && !is_own_count;
         if last.epoch < epoch && !counter.counts_batches {
-            counter.is_doubtful |= !is_plainly_named(line, own)
+            counter.is_doubtful |= is_own_count
+                || !is_plainly_named(line, own)
                 || last.step == now.step && BEFORE_EPOCH.is_match(line);
         }
     }
@@ -80,7 +98,7 @@ impl DoubtfulCounters {
         let (name, counter) = curves.find(|(_, one)| one.is_doubtful && !one.counts_batches)?;
         let total = counter.last.total.map(|total| format!("/{total}"));
         Some(format!(
-            "{name} has one point in each epoch, but its steps come from a number such as {}{}; if that counts no batches, use --metric-pattern",
+            "{name} has one point in each epoch, but its steps come from a number such as {}{}; if that counts no batches of training, use --metric-pattern",
             counter.last.step?,
             total.unwrap_or_default()
         ))

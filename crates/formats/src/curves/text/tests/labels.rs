@@ -67,6 +67,22 @@ fn a_word_that_describes_one_result_gets_no_warning() {
 }
 
 #[test]
+fn an_evaluation_with_one_point_in_its_own_count_gets_a_warning() {
+    for (evaluation, count) in [
+        ("Eval Epoch: N [0/100 (0%)] Loss: 0.5", 1),
+        ("Epoch N batch 10/20 val loss 0.5", 1),
+        ("Test: [0/79] Loss 0.5", 1),
+        ("Epoch N step 50/80 val loss 0.5", 0),
+        ("Test: [0/79] Loss 0.5\nTest: [40/79] Loss 0.5", 0),
+    ] {
+        let form =
+            format!("Epoch N step 0/80 loss 0.5\nEpoch N step 50/80 loss 0.5\n{evaluation}\n");
+        let text = String::from_iter(["1", "2"].map(|epoch| form.replace('N', epoch)));
+        assert_eq!(warnings(&text).len(), count, "{evaluation}");
+    }
+}
+
+#[test]
 fn counters_of_speech_and_translation_toolkits_are_steps() {
     for (line, points) in [
         (
