@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::{is_among, is_result, is_split, listed, parts};
+use super::names::{is_among, is_evaluation, is_result, is_split, listed, parts};
 use super::steps::starts_over;
 use crate::events::Scalar;
 use crate::log_directory::is_later_sibling;
@@ -321,6 +321,25 @@ impl Curves {
         }
     }
 
+    /// The word without which a name would be taken for the current value, or would hide its split beside `train_loss`.
+    fn needed_label<'a>(&self, name: &str, words: &'a [String]) -> Option<&'a String> {
+        let mut telling = words
+            .iter()
+            .filter(|word| !is_among(word, "new save saved saving"));
+        let first = telling.next().filter(|word| {
+            (*word == BASELINE || is_among(word, "best initial external ood unseen"))
+                && !name.contains(*word)
+        });
+        let is_of_training = |other: &String| {
+            let start = other
+                .strip_suffix(name)
+                .and_then(|start| start.strip_suffix(['_', '/']));
+            start.is_some_and(|start| is_among(start, "train training"))
+        };
+        let split = words.iter().find(|word| is_evaluation(word));
+        first.or(split.filter(|_| self.tags.iter().any(is_of_training)))
+    }
+
     /// The name itself, or else with the words that its first curve lacks, or else with a number.
     fn new_tag(&mut self, name: &str, words: &[String]) -> Option<String> {
         if self.tags.len() >= MAX_CURVES
@@ -336,14 +355,7 @@ impl Curves {
             self.tags.insert(tag.clone());
             return Some(tag);
         }
-        // The plain name would be taken for the current value.
-        if let Some(word) = words
-            .iter()
-            .find(|word| !is_among(word, "new save saved saving"))
-            .filter(|word| *word == BASELINE || is_among(word, "best initial external ood unseen"))
-            && !name.contains(word.as_str())
-            && !self.has(name)
-        {
+        if let Some(word) = self.needed_label(name, words).filter(|_| !self.has(name)) {
             return self.new_tag(&format!("{word}/{name}"), words);
         }
         let (first, count) = self

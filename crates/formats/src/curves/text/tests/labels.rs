@@ -27,6 +27,13 @@ fn other_words_for_a_split_describe_all_its_results() {
 }
 
 #[test]
+fn a_result_below_a_split_gets_no_plain_name_if_the_others_have_their_split() {
+    let text = "epoch 1 train loss 0.5\nFINAL EVALUATION ON TEST SET\nLoss: 0.7\nKL: 0.9";
+    assert_eq!(read(text), "train_loss@1=0.5 test/loss@1=0.7 kl@1=0.9");
+    assert!(warnings(text)[0].contains("kl is that of `test`"));
+}
+
+#[test]
 fn a_plain_name_that_may_belong_to_a_label_gets_a_warning() {
     for (lines, label) in [
         (
