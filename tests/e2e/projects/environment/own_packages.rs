@@ -29,6 +29,33 @@ def build_editable(directory, *others, **named):
 "#;
 
 #[test]
+fn the_build_of_a_package_beside_the_checkout_may_import_a_dependency() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("venv");
+    let path = environment(&index, &place);
+    for name in ["setuptools", "wheel"] {
+        index.offer(name, "1.0");
+    }
+    let files = [
+        ("train.py", "import lab\nprint(lab.tiny.version)"),
+        ("../lab/pyproject.toml", PROJECT),
+        ("../lab/backend.py", &format!("import tiny\n{BACKEND}")),
+        ("../lab/src/lab/__init__.py", "import tiny\n"),
+    ];
+    let root = checkout(&lab, &files);
+    let source = root.join("../lab");
+    let options = ["--no-index", "--no-build-isolation", "--editable"];
+    install(
+        &place,
+        &[&options[..], &[source.to_str().unwrap()]].concat(),
+    );
+    let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
+    assert_eq!(job.log, "1.0\n", "{}", job.said);
+}
+
+#[test]
 fn a_package_beside_the_checkout_has_the_files_that_it_has_here_or_is_named() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -61,15 +61,24 @@ impl Installer {
         }
     }
 
+    /// Installs what a build without isolation needs.
+    fn backend(&self) -> Vec<String> {
+        self.command("install", (&[], &[]), &["setuptools", "wheel"])
+    }
+
+    /// For the `install` of one package whose dependencies are installed.
+    pub(super) fn retrying(&self, install: Vec<String>) -> Vec<String> {
+        with_retry(install, &[self.backend()])
+    }
+
     /// Extends `install` by the local requirements, so that their dependencies are resolved with all others.
     pub(super) fn with_local(&self, install: Vec<String>) -> Vec<String> {
         let joint = [install.clone(), words(&["-r", EnvironmentSpec::LOCAL])].concat();
-        let backend = self.command("install", (&[], &[]), &["setuptools", "wheel"]);
         with_retry(
             joint,
             &[
                 install,
-                backend,
+                self.backend(),
                 words(&["touch", &self.no_isolation_mark()]),
             ],
         )

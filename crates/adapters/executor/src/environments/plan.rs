@@ -169,13 +169,10 @@ fn with_uv(
     let is_complete = spec.kind == EnvironmentKind::Live && spec.requirements.len() == 1;
     let scope = if is_complete { "complete" } else { "partial" };
     let retrying = words(&[&places.interpreter(), "-I", "-c", INSTALL, scope]);
-    steps.push(with_local(
-        spec,
-        &Installer::new(Some(Path::new(uv)), &places.environment),
-        [retrying, install].concat(),
-    ));
+    let installer = Installer::new(Some(Path::new(uv)), &places.environment);
+    steps.push(with_local(spec, &installer, [retrying, install].concat()));
     let install = words(&[uv, "pip", "install", "--python", &environment]);
-    steps.extend(submitted_packages(spec, &install, places));
+    steps.extend(submitted_packages(spec, &installer, &install, places));
     steps
 }
 
@@ -183,6 +180,7 @@ fn with_uv(
 /// the files beside it.
 fn submitted_packages(
     spec: &EnvironmentSpecV1,
+    installer: &Installer,
     install: &[String],
     places: &Places,
 ) -> Vec<Vec<String>> {
@@ -203,7 +201,7 @@ fn submitted_packages(
         let mut install = [install, &words(&["--no-deps"])].concat();
         install.extend(has_file(spec, &marker).then(|| "--editable".to_owned()));
         install.push(kept);
-        steps.push(install);
+        steps.push(installer.retrying(install));
     }
     steps
 }
@@ -234,7 +232,8 @@ fn with_pip(
         "--progress-bar",
         "off",
     ]);
-    let packages = submitted_packages(spec, &install, places);
+    let installer = Installer::new(None, &places.environment);
+    let packages = submitted_packages(spec, &installer, &install, places);
     if all_hashed(spec) {
         install.push("--require-hashes".to_owned());
     } else if let Some(pins) = pins(spec, places) {
@@ -256,11 +255,7 @@ fn with_pip(
         }
         install.extend(["--requirement".to_owned(), file]);
     }
-    steps.push(with_local(
-        spec,
-        &Installer::new(None, &places.environment),
-        install,
-    ));
+    steps.push(with_local(spec, &installer, install));
     steps.extend(packages);
     Ok(steps)
 }
