@@ -27,6 +27,53 @@ fn the_path_of_the_checkout_gets_one_warning_however_it_is_written() {
 }
 
 #[test]
+fn a_path_into_the_checkout_leads_to_the_submitted_code_after_any_prefix() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [(".gitignore", "*.db\n"), ("d.txt", ""), ("study.db", "")];
+    let root = checkout(&lab, &files).canonicalize().unwrap();
+    let here = root.to_str().unwrap();
+    let redirected = "file://#/d.txt sqlite:///#/d.txt?mode=ro @#/d.txt -I# --to=file:#/d.txt";
+    let others =
+        "/backup#/d.txt https://host#/d.txt sqlite:///#/study.db?mode=ro".replace('#', here);
+    let command = format!("echo {} {others}", redirected.replace('#', here));
+    let job = ran(&node, &root, &command, &[]);
+    let expected = redirected.replace('#', types::WORKSPACE_PATH);
+    assert_eq!(job.log, format!("{expected} {others}\n"));
+    assert!(job.said.contains("study.db is not"), "{}", job.said);
+}
+
+#[test]
+fn a_link_to_the_checkout_is_treated_like_the_checkout() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let link = lab.path().join("link").display().to_string();
+    let files = [
+        (".gitignore", "local.yaml\n"),
+        ("local.yaml", ""),
+        ("a.sh", "echo $1; exit; cat local.yaml"),
+        ("b.sh", &format!("true {link}/a.sh")),
+    ];
+    let root = checkout(&lab, &files);
+    std::os::unix::fs::symlink(&root, &link).unwrap();
+
+    let said = ran(&node, &root, &format!("sh {link}/a.sh"), &[]).said;
+    assert!(said.contains("the code names local.yaml"), "{said}");
+    assert_eq!(said.matches("warning").count(), 1, "{said}");
+    let said = ran(&node, &root, "sh b.sh", &[]).said;
+    assert!(said.contains("is written in b.sh"), "{said}");
+
+    let values = format!("path={link}/a.sh,{}/b.sh", root.display());
+    let mut sweep = node.client(&["run", "-f", "--sweep", &values, "--", "echo", "{path}"]);
+    let printed = crate::harness::run(sweep.current_dir(&root), "sweep").success();
+    assert_eq!(
+        printed.matches(types::WORKSPACE_PATH).count(),
+        2,
+        "{printed}"
+    );
+}
+
+#[test]
 fn an_environment_that_the_job_takes_from_its_node_gets_a_warning_even_if_it_is_active() {
     let lab = Lab::new();
     let node = lab.one();

@@ -5,6 +5,25 @@ use crate::environments::Index;
 use crate::harness::Lab;
 
 #[test]
+fn an_absolute_path_names_the_environment_however_it_is_spelled() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = super::builder(&lab, &index);
+    let script = "import sys, tiny\nprint(tiny.version, sys.argv[0])";
+    let root = checkout(&lab, &[("s/t.py", script)]);
+    environment(&index, &root.join(".venv"));
+    let link = lab.path().join("link");
+    std::os::unix::fs::symlink(&root, &link).unwrap();
+    for start in [root.join("s/.."), link] {
+        let command = format!("{0}/.venv/bin/python {0}/s/t.py", start.display());
+        let job = ran(&node, &root, &command, &[]);
+        assert!(job.said.contains("is .venv, which the"), "{}", job.said);
+        assert!(job.log.starts_with("1.0 "), "{}", job.log);
+        assert!(!job.log.contains(start.to_str().unwrap()), "{}", job.log);
+    }
+}
+
+#[test]
 fn a_choice_between_environments_is_certain_or_gets_a_warning() {
     let lab = Lab::new();
     let index = Index::new(&lab);

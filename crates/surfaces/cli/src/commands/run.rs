@@ -12,6 +12,7 @@ mod parameters;
 mod request;
 pub(super) mod sbatch;
 mod search_paths;
+mod spelling;
 pub(super) mod sweep;
 
 use std::collections::BTreeSet;
@@ -92,8 +93,9 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     // Any program may convert between local times and Unix times.
     pass_from_shell(&["TZ"], &mut request);
     pass_plain_locale(&mut request);
-    let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
+        let mut no_sweep = String::new();
+        let values = arguments.sweep.sweep.as_mut().unwrap_or(&mut no_sweep);
         let libraries = environment.map(|found| found.libraries).unwrap_or_default();
         let named = inputs::named_by(&request, code, (python.as_deref(), &libraries), values);
         if let Some(note) = thread_note(&request, &named.imported) {

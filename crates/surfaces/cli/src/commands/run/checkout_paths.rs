@@ -7,7 +7,7 @@ use api::SubmitRequest;
 use types::WORKSPACE_PATH;
 
 use super::included::{normalized, quoted, relative};
-use super::{inputs, search_paths};
+use super::{inputs, search_paths, spelling};
 use crate::capture::Capture;
 
 /// Entries of a submitted directory among which an ignored file is looked for.
@@ -98,13 +98,27 @@ pub(super) struct Lacking {
     pub(super) directories: Vec<String>,
 }
 
+/// A copy to analyze, in which every path into the checkout starts with its root.
+pub(super) fn with_canonical_paths(request: &SubmitRequest, root: &Path) -> SubmitRequest {
+    let mut copy = request.clone();
+    for text in texts_of(&mut copy) {
+        *text = spelling::canonical(text, root);
+    }
+    copy
+}
+
+fn texts_of(request: &mut SubmitRequest) -> impl Iterator<Item = &mut String> {
+    let values = request.variables.iter_mut().chain(&mut request.parameters);
+    values.map(|(_, value)| value).chain(&mut request.command)
+}
+
 /// Rewrites absolute paths into the checkout so that they lead to the submitted code. The job finds its environment at `link`.
 pub(super) fn redirect(
     request: &mut SubmitRequest,
     code: &Capture,
     named: inputs::Named,
     link: Option<&str>,
-    sweep: &str,
+    sweep: &mut String,
 ) -> Lacking {
     let start = code.root.join(&code.working_directory);
     let (shared, provided) = declared_paths(request);
@@ -119,9 +133,8 @@ pub(super) fn redirect(
         warnings: BTreeSet::new(),
         warned: Vec::new(),
     };
-    let values = request.variables.iter_mut().chain(&mut request.parameters);
     let mut before = String::new();
-    for text in values.map(|(_, value)| value).chain(&mut request.command) {
+    for text in texts_of(request) {
         if !is_output(&before, text) {
             checkout.check_relative(text, &start);
         }
@@ -134,6 +147,7 @@ pub(super) fn redirect(
     {
         checkout.check_relative(values, &start);
     }
+    *sweep = checkout.rewritten(sweep);
     for path in &named.temporary {
         checkout.check_temporary(path, true);
     }
@@ -231,32 +245,13 @@ struct Checkout<'a> {
     warned: Vec<PathBuf>,
 }
 
-fn is_boundary(c: char) -> bool {
-    c.is_whitespace() || "\"'=:,;()[]<>|&".contains(c)
-}
-
 impl Checkout<'_> {
     fn rewritten(&mut self, text: &str) -> String {
-        let mut text = text.to_owned();
-        for name in self.names.clone() {
-            let starts: Vec<usize> = text.rmatch_indices(&name).map(|(at, _)| at).collect();
-            for at in starts {
-                let rest = &text[at + name.len()..];
-                // An argument of its own may contain spaces.
-                let inside = match Path::new(&text[at..]).exists() {
-                    true => rest,
-                    false => rest.split(is_boundary).next().unwrap_or_default(),
-                };
-                let is_whole = text[..at].chars().next_back().is_none_or(is_boundary)
-                    && (inside.is_empty() || inside.starts_with('/'));
-                if is_whole
-                    && self.is_in_workspace(&format!("{name}{inside}"), inside.trim_matches('/'))
-                {
-                    text.replace_range(at..at + name.len(), WORKSPACE_PATH);
-                }
-            }
-        }
-        text
+        let code = self.code;
+        spelling::replaced(text, &code.root, |written, inside| {
+            (self.is_in_workspace(written, inside.trim_matches('/')))
+                .then(|| format!("{WORKSPACE_PATH}{inside}"))
+        })
     }
 
     fn is_in_workspace(&mut self, written: &str, inside: &str) -> bool {
@@ -264,7 +259,6 @@ impl Checkout<'_> {
             .shared
             .iter()
             .any(|shared| Path::new(written).starts_with(shared))
-            || inside.split('/').any(|part| part == "..")
         {
             return false;
         }
@@ -297,7 +291,7 @@ impl Checkout<'_> {
             self.warned.push(whole);
         } else if !path.is_empty() && !path.starts_with('/') {
             self.check_directory(&normalized(&start.join(path)), start);
-        } else {
+        } else if spelling::first_path(path, &self.code.root).is_none() {
             self.check_temporary(Path::new(path), false);
         }
     }

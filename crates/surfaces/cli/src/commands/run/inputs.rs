@@ -160,6 +160,8 @@ pub(super) fn named_by(
     (python, libraries): (Option<&Path>, &[Library]),
     sweep: &str,
 ) -> Named {
+    let request = &super::checkout_paths::with_canonical_paths(request, &code.root);
+    let sweep = &super::spelling::canonical(sweep, &code.root);
     let mut scan = Scan::new(request, code, libraries);
     let start = scan.start.clone();
     let search_path = std::env::var("PYTHONPATH").unwrap_or_default();

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use api::{NodesView, ScaleView};
 
-use super::{Arguments, included};
+use super::{Arguments, included, spelling};
 use crate::capture::{Capture, Content};
 use crate::client::parse;
 use crate::commands::Session;
@@ -98,7 +98,12 @@ pub(super) async fn store_environment(
             .unwrap_or_default(),
         code: Code {
             scripts: source.map(scripts).unwrap_or_default(),
-            command: arguments.command.clone(),
+            command: Vec::from_iter(arguments.command.iter().map(|word| {
+                source.map_or_else(
+                    || word.clone(),
+                    |code| spelling::canonical(word, &code.root),
+                )
+            })),
             start: (source.map(|captured| captured.root.join(&captured.working_directory)))
                 .unwrap_or_default(),
             interpreter: None,

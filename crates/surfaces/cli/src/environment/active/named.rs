@@ -22,6 +22,14 @@ fn without_messages(code: &str) -> String {
     Vec::from_iter(code.lines().filter(|line| !is_message(line))).join("\n")
 }
 
+/// Where an absolute path leads from the root. The environment itself may be a link to another place.
+fn below(root: &Path, path: &Path) -> Option<String> {
+    let parent = path.parent().filter(|_| path.is_absolute())?;
+    let real = parent.canonicalize().ok()?.join(path.file_name()?);
+    let inside = real.strip_prefix(root).or_else(|_| path.strip_prefix(root));
+    joined("", inside.ok()?.to_str()?).ok()
+}
+
 /// The paths from the root of the environments in the checkout that shell code names, in their order.
 pub(super) fn named_environments(code: &str, root: &Path, working_directory: &str) -> Vec<String> {
     let code = &without_messages(code);
@@ -46,10 +54,7 @@ pub(super) fn named_environments(code: &str, root: &Path, working_directory: &st
     let bare = bare.map(|word| word.trim_start_matches('-').trim_end_matches('}'));
     let written = words.iter().copied().filter_map(before_bin).chain(bare);
     let paths = written.filter_map(|written| {
-        let inside = Path::new(written)
-            .strip_prefix(root)
-            .into_iter()
-            .flat_map(Path::to_str);
+        let inside = below(root, Path::new(written));
         // A script may put a variable for its own directory first.
         let relative = written
             .rsplit_once(['$', '}'])
@@ -59,7 +64,7 @@ pub(super) fn named_environments(code: &str, root: &Path, working_directory: &st
         let relative = starts
             .iter()
             .flat_map(|start| joined(start, relative.trim_start_matches(['/', '@'])));
-        let mut paths = inside.map(str::to_owned).chain(relative);
+        let mut paths = inside.into_iter().chain(relative);
         paths.find(|path| !path.is_empty() && is_environment(&root.join(path)))
     });
     let mut seen = BTreeSet::new();

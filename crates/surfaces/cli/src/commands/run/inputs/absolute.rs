@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::super::spelling::first_path;
 use super::lines::has_output_word;
 use super::source::source_of;
 use super::{Scan, relative};
@@ -58,7 +59,14 @@ impl Scan<'_> {
             super::super::checkout_paths::names_of(&self.code.root, &self.code.working_directory);
         self.files.iter().find_map(|file| {
             let code = expanded(&code_lines(file).join("\n"));
-            let root = roots.iter().find(|root| has_path(&code, root))?;
+            let plain = roots
+                .iter()
+                .map(String::as_str)
+                .find(|root| has_path(&code, root));
+            let root = plain.or_else(|| {
+                code.lines()
+                    .find_map(|line| first_path(line, &self.code.root))
+            })?;
             Some(format!(
                 "the path {root} is written in {}; {LEADS_TO_NODE}",
                 relative(&self.code.root, file)
